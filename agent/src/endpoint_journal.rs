@@ -30,7 +30,7 @@ pub(crate) const JOURNAL: &str = "plugin.json";
 const NETWORKS: &str = "networks.json";
 
 /// Highest index of an endpoint: the last index of map `lflags`.
-const LIDX_MAX: u32 = 8_191;
+const ENDPOINT_INDEX_MAX: u32 = 8_191;
 
 /// Kind of a network that the plugin serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,7 +54,8 @@ pub struct Endpoint {
     pub mtu: u32,
     /// Index by which the maps and the resolver know the endpoint; unique among the existing
     /// endpoints.
-    pub lidx: u32,
+    #[serde(rename = "lidx")]
+    pub endpoint_index: u32,
     /// Sandbox that the endpoint is joined to; `None` before Join and after Leave.
     pub sandbox: Option<PathBuf>,
     /// Length of the prefix by which the sandbox reaches the resolver over this endpoint. It is set
@@ -192,9 +193,10 @@ impl EndpointJournal {
     }
 
     /// Returns an index that no endpoint uses; index 0 is never used.
-    pub fn free_lidx(&self) -> Option<u32> {
-        let used: BTreeSet<_> = self.endpoints.values().map(|endpoint| endpoint.lidx).collect();
-        (1..=LIDX_MAX).find(|index| !used.contains(index))
+    pub fn free_endpoint_index(&self) -> Option<u32> {
+        let used: BTreeSet<_> =
+            self.endpoints.values().map(|endpoint| endpoint.endpoint_index).collect();
+        (1..=ENDPOINT_INDEX_MAX).find(|index| !used.contains(index))
     }
 }
 
@@ -325,7 +327,7 @@ mod tests {
             internal: false,
             mac: [2, 66, 10, 0, 1, 3],
             mtu: 1450,
-            lidx: 1,
+            endpoint_index: 1,
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),

@@ -25,7 +25,7 @@ struct abi_enums {
 	enum port_flag port_flag;
 	enum ban_cache ban_cache;
 	enum client_list client_list;
-	enum lflag lflag;
+	enum endpoint_flag endpoint_flag;
 	enum ct_dir ct_dir;
 	enum ct_flag ct_flag;
 	enum ct_path ct_path;

@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 
 use crate::abi::{
-    CT_BACK_FWD, CT_BACK_REV, CT_ENTRY_FWD, CT_ENTRY_REV, CT_FIN_A, CT_FIN_B, CT_HAIRPIN,
-    CT_LOCAL_ENTRY, CT_RST, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue, EP_LOCAL, EpKey, PolicyCtKey,
+    CT_BACK_FWD, CT_BACK_REV, CT_CLIENT_FIN, CT_ENTRY_FWD, CT_ENTRY_REV, CT_HAIRPIN,
+    CT_LOCAL_ENTRY, CT_RST, CT_SERVER_FIN, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue, EP_LOCAL, EpKey,
+    PolicyCtKey,
 };
 use crate::map::{Ct, CtNew, DnsClients, EpPolicies, Eps, Ipv6Clients, MapError, Maps, PolicyOpen};
 use crate::shares::{TCP, recount};
@@ -41,9 +42,9 @@ pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
     let reply = |dir, node, client: (_, _)| CtKey {
         vni: key.vni,
         node,
-        src: value.xaddr,
+        src: value.new_server_addr,
         dst: client.0,
-        sport: value.xport,
+        sport: value.new_server_port,
         dport: client.1,
         proto: key.proto,
         dir,
@@ -52,9 +53,9 @@ pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
     let call = |dir, node, server: (_, _)| CtKey {
         vni: key.vni,
         node,
-        src: value.caddr,
+        src: value.new_client_addr,
         dst: server.0,
-        sport: value.cport,
+        sport: value.new_client_port,
         dport: server.1,
         proto: key.proto,
         dir,
@@ -65,7 +66,7 @@ pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
         CT_VIP_FWD => CtKey { sport: key.dport, ..reply(CT_VIP_REV, 0, (key.src, key.sport)) },
         CT_VIP_REV => CtKey {
             src: key.dst,
-            dst: value.xaddr,
+            dst: value.new_server_addr,
             sport: key.dport,
             dport: key.sport,
             dir: CT_VIP_FWD,
@@ -73,13 +74,15 @@ pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
         },
         CT_ENTRY_FWD => {
             let dir = if value.node == 0 { CT_BACK_REV } else { CT_ENTRY_REV };
-            reply(dir, value.node, (value.caddr, value.cport))
+            reply(dir, value.node, (value.new_client_addr, value.new_client_port))
         }
-        CT_BACK_FWD => reply(CT_BACK_REV, 0, (value.caddr, value.cport)),
+        CT_BACK_FWD => reply(CT_BACK_REV, 0, (value.new_client_addr, value.new_client_port)),
         CT_BACK_REV if value.flags & CT_LOCAL_ENTRY == 0 => {
             call(CT_BACK_FWD, value.node, (key.src, key.sport))
         }
-        CT_BACK_REV | CT_ENTRY_REV => call(CT_ENTRY_FWD, 0, (value.xaddr, value.xport)),
+        CT_BACK_REV | CT_ENTRY_REV => {
+            call(CT_ENTRY_FWD, 0, (value.new_server_addr, value.new_server_port))
+        }
         _ => return None,
     })
 }
@@ -108,7 +111,7 @@ pub fn add(maps: &Maps, key: &CtKey, value: &CtValue) -> Result<(), MapError> {
 /// True unless the flow has ended or has expired at `now_s`.
 #[must_use]
 pub const fn is_open(value: &CtValue, now_s: u32) -> bool {
-    const BOTH: u16 = CT_FIN_A | CT_FIN_B;
+    const BOTH: u16 = CT_CLIENT_FIN | CT_SERVER_FIN;
     value.expires >= now_s && value.flags & CT_RST == 0 && value.flags & BOTH != BOTH
 }
 
@@ -161,14 +164,16 @@ pub fn collect(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
 
 /// True while the endpoints of a connection on an overlay belong to the same tasks.
 fn has_both_tasks(maps: &Maps, key: &PolicyCtKey) -> Result<bool, MapError> {
-    let identity = |lidx: u32| Ok(maps.get::<EpPolicies>(&lidx)?.unwrap_or_default().identity);
-    let own = identity(key.lidx.into())?;
+    let identity = |endpoint_index: u32| {
+        Ok(maps.get::<EpPolicies>(&endpoint_index)?.unwrap_or_default().identity)
+    };
+    let own = identity(key.endpoint_index.into())?;
     let Some(peer) = maps.get::<Eps>(&EpKey { vni: own.vni, addr: key.peer })? else {
         return Ok(false);
     };
-    let peer = if peer.kind == EP_LOCAL { identity(peer.lidx)? } else { peer.identity };
+    let peer = if peer.kind == EP_LOCAL { identity(peer.endpoint_index)? } else { peer.identity };
     Ok((own.task, peer.task) == (key.task, key.peer_task)
-        && maps.get::<DnsClients>(&key.lidx.into())?.is_some())
+        && maps.get::<DnsClients>(&key.endpoint_index.into())?.is_some())
 }
 
 /// Removes all TCP flows with this port as source or destination.
@@ -211,16 +216,17 @@ mod tests {
             ..CtKey::default()
         };
         let value = CtValue {
-            xaddr: ip(9),
-            xport: Be16::new(80),
-            caddr: ip(50),
-            cport: Be16::new(4000),
+            new_server_addr: ip(9),
+            new_server_port: Be16::new(80),
+            new_client_addr: ip(50),
+            new_client_port: Be16::new(4000),
             node: 3,
             expires,
             ..CtValue::default()
         };
         let back = pair_of(&forward, &value).unwrap();
-        let back_value = CtValue { xaddr: forward.dst, xport: forward.dport, ..value };
+        let back_value =
+            CtValue { new_server_addr: forward.dst, new_server_port: forward.dport, ..value };
         [(forward, value), (back, back_value)]
     }
 
@@ -233,10 +239,10 @@ mod tests {
         );
         assert_eq!(pair_of(&back, &back_value), Some(forward));
         let vip = CtKey { vni: 4096, dir: CT_VIP_FWD, ..forward };
-        let vip_value = CtValue { xaddr: ip(7), ..CtValue::default() };
+        let vip_value = CtValue { new_server_addr: ip(7), ..CtValue::default() };
         let reverse = pair_of(&vip, &vip_value).unwrap();
         assert_eq!((reverse.src, reverse.sport, reverse.dst), (ip(7), vip.dport, vip.src));
-        let reverse_value = CtValue { xaddr: vip.dst, ..CtValue::default() };
+        let reverse_value = CtValue { new_server_addr: vip.dst, ..CtValue::default() };
         assert_eq!(pair_of(&reverse, &reverse_value), Some(vip));
         assert_eq!(pair_of(&CtKey::default(), &value), None);
     }
@@ -263,7 +269,7 @@ mod tests {
             dir: CT_VIP_FWD,
             ..CtKey::default()
         };
-        let value = CtValue { xaddr: ip(3), flags: CT_HAIRPIN, ..CtValue::default() };
+        let value = CtValue { new_server_addr: ip(3), flags: CT_HAIRPIN, ..CtValue::default() };
         let reply = pair_of(&call, &value).unwrap();
         assert_eq!((reply.src, reply.sport, reply.dport), (ip(3), call.dport, call.sport));
         assert_eq!(pair_of(&reply, &value), Some(call));
@@ -281,10 +287,10 @@ mod tests {
                 dir: CT_VIP_FWD,
                 ..CtKey::default()
             };
-            (key, CtValue { xaddr: ip(4), expires, ..CtValue::default() })
+            (key, CtValue { new_server_addr: ip(4), expires, ..CtValue::default() })
         };
         for (key, value) in [vip(1, 100), vip(2, 500)] {
-            let reply = CtValue { xaddr: key.dst, ..value };
+            let reply = CtValue { new_server_addr: key.dst, ..value };
             maps.set::<Ct>(&key, &value).unwrap();
             maps.set::<Ct>(&pair_of(&key, &value).unwrap(), &reply).unwrap();
         }

@@ -46,8 +46,8 @@ pub const fn task_mac(addr: Ipv4Addr) -> [u8; 6] {
 
 /// Returns the address by which the resolver knows an overlay attachment.
 #[must_use]
-pub const fn dns_client(lidx: u32) -> Ipv4Addr {
-    Ipv4Addr::from_bits(DNS_CLIENTS.to_bits() | (lidx % DNS_ON_LINK))
+pub const fn dns_client(endpoint_index: u32) -> Ipv4Addr {
+    Ipv4Addr::from_bits(DNS_CLIENTS.to_bits() | (endpoint_index % DNS_ON_LINK))
 }
 
 /// Returns the IPv6 twin of an address on a gateway device.

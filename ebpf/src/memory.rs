@@ -226,9 +226,12 @@ mod tests {
         maps.set::<Svc>(&5, &Service { vni: 4097, ..Service::default() }).unwrap();
         let range = SlotRange { base: 64, count: 3, tag: 9 };
         maps.write_slots(64, &[1, 2, 3]).unwrap();
-        maps.store_mg(5, range).unwrap();
+        maps.store_mesh_slots(5, range).unwrap();
         let service = maps.get::<Svc>(&5).unwrap().unwrap();
-        assert_eq!((SlotRange::unpack(service.mg), service.sel, service.vni), (range, 0, 4097));
+        assert_eq!(
+            (SlotRange::unpack(service.mesh_slots), service.vip_slots, service.vni),
+            (range, 0, 4097)
+        );
         assert_eq!(maps.slots(64, 3).unwrap(), [1, 2, 3]);
     }
 

@@ -10,8 +10,8 @@
 //! `<abi>` is a hash of all layouts and map types ([`abi_hash`]). A daemon with other layouts
 //! starts with new maps beside the old ones, and takes the links over once its own maps are filled.
 //! Maps that only the BPF programs fill ([`FLOW_MAPS`]) are shared by both versions as long as the
-//! layouts of these maps are the same. The name of an empty directory contains a hash of them
-//! ([`flow_hash`]). Each mount of a bpffs has its own pins, so every lab host has its own.
+//! layouts of these maps are the same. The name of an empty directory identifies these layouts
+//! ([`Pins::flows`]). Each mount of a bpffs has its own pins, so every lab host has its own.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -107,10 +107,10 @@ impl Pins {
         self.maps().join(format!("{}_next", map.name()))
     }
 
-    /// Returns the directory whose name contains the hash of the flow maps' layouts.
+    /// Returns the directory whose name identifies the layouts of the flow maps.
     #[must_use]
     pub fn flows(&self) -> PathBuf {
-        self.root.join(format!("flows-{}", flow_hash()))
+        self.root.join(format!("flows-{FLOW_LAYOUT_ID}"))
     }
 
     /// Returns the directory of the links.
@@ -353,7 +353,7 @@ pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapI
 const LRU_CT: MapSpec =
     MapSpec { name: "ct", kind: MapType::LruHash, flags: 0, ..MapId::Ct.spec() };
 
-/// Flow maps that earlier versions lack. They are no part of the hash, so that the flows of these
+/// Flow maps that earlier versions lack. [`FLOW_LAYOUT_ID`] does not cover them, so that the flows of these
 /// versions are found all the same. A map with another layout needs another name.
 const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Ipv6Clients, MapId::Ipv6ClientsNew, MapId::Aliases];
@@ -375,20 +375,9 @@ const POLICY_MAPS: [MapId; 14] = [
     MapId::FlowTotals,
     MapId::FlowNames,
 ];
-const FLOW_STRUCTS: [&str; 6] =
-    ["ct_key", "ct_val", "frag_key", "frag_val", "sock_key", "sock_val"];
-const FLOW_ENUMS: [&str; 4] = ["ct_dir", "ct_flag", "lflag", "reserved_vni"];
 
-/// Returns the hash of the layouts and enums of [`FLOW_MAPS`], 16 hexadecimal digits.
-#[must_use]
-pub fn flow_hash() -> String {
-    let mut hash = FnvHash::new();
-    hash.add_layouts(|name| FLOW_STRUCTS.contains(&name), |name| FLOW_ENUMS.contains(&name));
-    for map in FLOW_MAPS {
-        hash.add_map(if map == MapId::Ct { LRU_CT } else { map.spec() });
-    }
-    hash.text()
-}
+/// Identifies the layouts of [`FLOW_MAPS`]. Versions with the same identifier share their flows.
+const FLOW_LAYOUT_ID: &str = "2124654716e42aa4";
 
 /// Returns the hash of all layouts, enums, map types and growing tables, 16 hexadecimal digits.
 ///
@@ -407,17 +396,6 @@ pub fn abi_hash() -> String {
     hash.text()
 }
 
-/// Returns the name of a struct or field in the hashes: the one that it had in the first release.
-fn stable_name(name: &str) -> &str {
-    match name {
-        "client6" => "visitor",
-        "dns_client" => "asker",
-        "is_ipv6" => "pad",
-        "created_or_ack" => "created",
-        _ => name,
-    }
-}
-
 /// FNV-1a hash of a text, the same on every machine.
 struct FnvHash(u64);
 
@@ -434,12 +412,7 @@ impl FnvHash {
 
     fn add_layouts(&mut self, structs: impl Fn(&str) -> bool, enums: impl Fn(&str) -> bool) {
         for layout in abi::structs().filter(|layout| structs(layout.name)) {
-            let fields: Vec<_> = layout
-                .fields
-                .iter()
-                .map(|(name, offset, size)| (stable_name(name), offset, size))
-                .collect();
-            let (name, size) = (stable_name(layout.name), layout.size);
+            let abi::Layout { name, size, fields } = layout;
             self.add(&format!("Layout {{ name: {name:?}, size: {size}, fields: {fields:?} }}"));
         }
         for layout in abi::enums().filter(|layout| enums(layout.name)) {
@@ -462,17 +435,30 @@ impl FnvHash {
 mod tests {
     use super::*;
 
+    const FLOW_STRUCTS: [&str; 6] =
+        ["ct_key", "ct_val", "frag_key", "frag_val", "sock_key", "sock_val"];
+    const FLOW_ENUMS: [&str; 4] = ["ct_dir", "ct_flag", "endpoint_flag", "reserved_vni"];
+
     #[test]
-    fn every_layout_of_the_flow_maps_is_in_their_hash() {
+    fn every_layout_of_the_flow_maps_is_checked() {
         let structs: Vec<_> = abi::structs().map(|layout| layout.name).collect();
         let enums: Vec<_> = abi::enums().map(|layout| layout.name).collect();
         assert!(FLOW_STRUCTS.iter().all(|name| structs.contains(name)), "{structs:?}");
         assert!(FLOW_ENUMS.iter().all(|name| enums.contains(name)), "{enums:?}");
-        assert_ne!(flow_hash(), abi_hash());
     }
 
     #[test]
     fn the_flow_tables_of_released_versions_are_found() {
-        assert_eq!(flow_hash(), "2124654716e42aa4", "an upgrade would end open connections");
+        let mut hash = FnvHash::new();
+        hash.add_layouts(|name| FLOW_STRUCTS.contains(&name), |name| FLOW_ENUMS.contains(&name));
+        for map in FLOW_MAPS {
+            hash.add_map(if map == MapId::Ct { LRU_CT } else { map.spec() });
+        }
+        assert_eq!(
+            (FLOW_LAYOUT_ID, hash.text().as_str()),
+            ("2124654716e42aa4", "55ff355b3db464ef"),
+            "After a rename, update the second value. Any other change needs a new FLOW_LAYOUT_ID, \
+             and an upgrade then ends open connections."
+        );
     }
 }

@@ -27,7 +27,7 @@ impl SharedTable for Ct {
     const OVERFLOW: &[MapId] = &[MapId::CtNew, MapId::Ipv6ClientsNew];
 
     fn share(key: &Self::Key, flow: &Self::Value) -> u32 {
-        2 * (flow.svc % SHARE_OWNERS) + if key.proto == TCP { 1 } else { 2 }
+        2 * (flow.service_index % SHARE_OWNERS) + if key.proto == TCP { 1 } else { 2 }
     }
 }
 

@@ -63,7 +63,7 @@ impl Brief for Ep {
         match self.kind {
             EP_LOCAL => "of a task here".to_owned(),
             EP_REMOTE => format!("of a task {}", place(self.node)),
-            EP_VIP => format!("VIP of service {}", self.svc),
+            EP_VIP => format!("VIP of service {}", self.service_index),
             EP_GATEWAY => "gateway".to_owned(),
             other => format!("kind {other}"),
         }

@@ -63,7 +63,7 @@ fn open_ports(maps: &Maps) -> Vec<u16> {
         key.proto == TCP
             && key.addr.addr().is_unspecified()
             && port.flags & (PORT_OF_HOST | PORT_ALLOWLIST) == 0
-            && matches!(maps.get::<Svc>(&port.svc), Ok(Some(service)) if SlotRange::unpack(service.mg).count > 0)
+            && matches!(maps.get::<Svc>(&port.service_index), Ok(Some(service)) if SlotRange::unpack(service.mesh_slots).count > 0)
     });
     open.map(|(key, _)| key.port.port()).collect()
 }

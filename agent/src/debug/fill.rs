@@ -98,7 +98,8 @@ fn counted<M: TypedMap>(maps: &Maps, counts: impl Fn(&M::Value) -> bool) -> Resu
 fn services_and_slots(maps: &Maps) -> Result<[f64; 2], MapError> {
     let (mut services, mut slots) = (0, 0);
     for service in maps.select::<Svc>(|_, it| it.flags & abi::SVC_USED != 0)?.values() {
-        let ranges = [service.sel, service.mg, service.mgl].map(abi::SlotRange::unpack);
+        let ranges =
+            [service.vip_slots, service.mesh_slots, service.near_slots].map(abi::SlotRange::unpack);
         services += 1;
         slots += ranges.iter().map(|range| u32::from(range.count)).sum::<u32>();
     }

@@ -110,9 +110,14 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
     let keys = evidence.service_keys();
     let allowed = evidence.maps.entries::<AllowSrc>()?;
     let allowed6 = evidence.maps.entries::<AllowSrc6>()?;
-    let clients = |svc| {
-        let six = allowed6.keys().filter(|key| key.owner == svc).map(ipv6::prefix);
-        allowed.keys().filter(|key| key.svc == svc).map(prefix).chain(six).collect()
+    let clients = |service_index| {
+        let six = allowed6.keys().filter(|key| key.owner == service_index).map(ipv6::prefix);
+        allowed
+            .keys()
+            .filter(|key| key.service_index == service_index)
+            .map(prefix)
+            .chain(six)
+            .collect()
     };
     let mut addresses6 = evidence.maps.entries::<LocalAddrs6>()?;
     addresses6
@@ -124,13 +129,13 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
     let mut found = Vec::new();
     let entries = served_ports::entries(&evidence.maps)?;
     for (key, port) in entries.into_iter().filter(|(_, port)| port.flags & PORT_OF_HOST == 0) {
-        let service = evidence.maps.get::<Svc>(&port.svc)?.unwrap_or_default();
-        let (name, mode) = match keys.get(&port.svc) {
+        let service = evidence.maps.get::<Svc>(&port.service_index)?.unwrap_or_default();
+        let (name, mode) = match keys.get(&port.service_index) {
             Some(ServiceKey::Vip(id, _) | ServiceKey::Mesh(id)) => {
                 (evidence.service_name(id), "ingress")
             }
             Some(ServiceKey::Host(task)) => (evidence.task_name(task), "host"),
-            None => (format!("service {}", port.svc), "unknown"),
+            None => (format!("service {}", port.service_index), "unknown"),
         };
         found.push(IngressPort {
             address: (key.addr != Be32::ZERO).then(|| address(key.addr)),
@@ -139,8 +144,8 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
             target: port.target_port.port(),
             service: name,
             mode,
-            slots: SlotRange::unpack(service.mg).count,
-            clients: (port.flags & PORT_ALLOWLIST != 0).then(|| clients(port.svc)),
+            slots: SlotRange::unpack(service.mesh_slots).count,
+            clients: (port.flags & PORT_ALLOWLIST != 0).then(|| clients(port.service_index)),
             conflict: false,
             owner: None,
         });

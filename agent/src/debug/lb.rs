@@ -116,7 +116,7 @@ fn frontend(evidence: &Evidence, index: u32, entry: &ServiceEntry) -> Result<Str
     // A port has an entry for each of its addresses.
     let ports: BTreeMap<_, _> = ports
         .into_iter()
-        .filter(|(_, port)| port.svc == index)
+        .filter(|(_, port)| port.service_index == index)
         .map(|(key, port)| ((key.port.port(), key.proto), port.target_port))
         .collect();
     let texts: Vec<_> = ports
@@ -170,7 +170,7 @@ fn flows(evidence: &Evidence) -> Result<BTreeMap<u32, usize>, DebugError> {
     for (key, value) in conntrack::dump(&evidence.maps)? {
         let forward = [swarmnet_ebpf::abi::CT_VIP_FWD, swarmnet_ebpf::abi::CT_ENTRY_FWD];
         if forward.contains(&key.dir) && conntrack::is_open(&value, now) {
-            *flows.entry(value.be).or_default() += 1;
+            *flows.entry(value.backend_id).or_default() += 1;
         }
     }
     Ok(flows)
@@ -259,10 +259,11 @@ mod tests {
             maps.set::<Backends>(&id, &backend).unwrap();
         }
         maps.write_slots(8, &[1, 2, 2, 2]).unwrap();
-        let mg = SlotRange { base: 8, count: 4, tag: 0 }.pack();
-        maps.set::<Svc>(&1, &Service { mg, flags: SVC_USED, ..Service::default() }).unwrap();
+        let mesh_slots = SlotRange { base: 8, count: 4, tag: 0 }.pack();
+        maps.set::<Svc>(&1, &Service { mesh_slots, flags: SVC_USED, ..Service::default() })
+            .unwrap();
         let key = PortKey { port: Be16::new(30_000), proto: 6, ..PortKey::default() };
-        let port = Port { svc: 1, target_port: Be16::new(80), flags: 0 };
+        let port = Port { service_index: 1, target_port: Be16::new(80), flags: 0 };
         maps.set::<swarmnet_ebpf::map::Ports>(&key, &port).unwrap();
         let mut evidence = Evidence {
             pins: swarmnet_ebpf::pin::Pins::new("/nowhere".as_ref()),

@@ -129,11 +129,11 @@ fn endpoint(evidence: &Evidence, key: &EpKey, ep: &Ep) -> OverlayEndpoint {
 
 fn name(evidence: &Evidence, key: &EpKey, ep: &Ep) -> String {
     match ep.kind {
-        EP_VIP => match evidence.service_keys().get(&ep.svc) {
+        EP_VIP => match evidence.service_keys().get(&ep.service_index) {
             Some(ServiceKey::Vip(service, _) | ServiceKey::Mesh(service)) => {
                 evidence.service_name(service)
             }
-            Some(ServiceKey::Host(_)) | None => format!("service {}", ep.svc),
+            Some(ServiceKey::Host(_)) | None => format!("service {}", ep.service_index),
         },
         EP_LOCAL => {
             let local = evidence.journal.joined().find(|(_, endpoint)| {

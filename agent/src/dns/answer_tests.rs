@@ -34,12 +34,12 @@ const WORLD: &str = "
     asker 5 out-1 gateway
 ";
 
-/// Answers of a list of `LIDX NAME TYPE …`.
+/// Answers of a list of `INDEX NAME TYPE …`.
 fn check(questions: &[&str], expected: Expect) {
     let zone = World::of(WORLD).zone();
     let lines = questions.iter().map(|question| {
-        let (lidx, rest) = question.split_once(' ').unwrap();
-        format!("{question}: {}\n", ask(&zone, lidx.parse().unwrap(), rest))
+        let (endpoint_index, rest) = question.split_once(' ').unwrap();
+        format!("{question}: {}\n", ask(&zone, endpoint_index.parse().unwrap(), rest))
     });
     expected.assert_eq(&lines.collect::<String>());
 }
@@ -128,7 +128,9 @@ fn the_alias_of_a_link_counts_for_its_own_container_and_before_other_names() {
         asker 2 other-active net
     ";
     let zone = World::of(world).zone();
-    let of = |lidx| ["database", "web", "db"].map(|name| ask(&zone, lidx, &format!("{name} A")));
+    let of = |endpoint_index| {
+        ["database", "web", "db"].map(|name| ask(&zone, endpoint_index, &format!("{name} A")))
+    };
     assert_eq!(of(1), ["NoError 10.0.1.5", "NoError 10.0.1.5", "NoError 10.0.1.5"]);
     assert_eq!(of(102), ["forward to Host", "NoError 10.0.1.2", "NoError 10.0.1.5"]);
 }
@@ -231,9 +233,11 @@ fn a_name_of_several_stacks_means_that_of_the_clients_own() {
     ";
     let zone = World::of(world).zone();
     let mut text = String::new();
-    for (who, lidx) in [("one", 1), ("two", 102), ("three", 203), ("four", 504), ("nobody", 605)] {
-        let answers =
-            ["db", "tasks.db", "db.shared"].map(|name| ask(&zone, lidx, &format!("{name} A")));
+    for (who, endpoint_index) in
+        [("one", 1), ("two", 102), ("three", 203), ("four", 504), ("nobody", 605)]
+    {
+        let answers = ["db", "tasks.db", "db.shared"]
+            .map(|name| ask(&zone, endpoint_index, &format!("{name} A")));
         text += &format!("{who}: {}\n", answers.join(", "));
     }
     expect![[r#"
@@ -425,7 +429,7 @@ fn a_known_name_without_the_asked_kind_has_no_data() {
 #[test]
 fn an_answer_without_data_says_how_long_it_may_be_kept() {
     let zone = World::of(WORLD).zone();
-    for (lidx, question, owner) in [
+    for (endpoint_index, question, owner) in [
         (WEB, "web AAAA", "web."),
         (WEB, "none A", "none."),
         (SAFE, "example.com A", "com."),
@@ -433,7 +437,7 @@ fn an_answer_without_data_says_how_long_it_may_be_kept() {
         (WEB, "99.1.0.10.in-addr.arpa PTR", "1.0.10.in-addr.arpa."),
     ] {
         let mut out = Vec::new();
-        let dns_client = zone.dns_client(lidx).unwrap();
+        let dns_client = zone.dns_client(endpoint_index).unwrap();
         answer(&query(question), Transport::Udp, (&zone, dns_client), 0, &mut out);
         let message = Message::from_vec(&out).unwrap();
         let [record] = message.authorities.as_slice() else { panic!("{question}: {message:?}") };
@@ -653,8 +657,8 @@ proptest! {
         let zone = World::of(WORLD).zone();
         let message = query(&format!("{} {kind}", labels.join(".")));
         let mut out = Vec::new();
-        let (lidx, visible) = dns_client;
-        let who = zone.dns_client(lidx).unwrap();
+        let (endpoint_index, visible) = dns_client;
+        let who = zone.dns_client(endpoint_index).unwrap();
         if let Verdict::Reply(_) = answer(&message, Transport::Udp, (&zone, who), 0, &mut out) {
             for addr in addresses(&out) {
                 let text = addr.to_string();

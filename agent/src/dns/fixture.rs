@@ -33,7 +33,7 @@ impl World {
     /// service NAME vip|dnsrr [NETWORK=VIP,ALIAS…]… [port:NAME:NUMBER] [stack:NAME]
     /// task SERVICE.SLOT STATE [NETWORK=ADDRESS,ALIAS…]… [host:NAME]
     /// plain NAME STATE [NETWORK=ADDRESS,ALIAS…]…
-    /// DNS client LIDX TASK NETWORK|gateway… [dns:ADDRESS] [stack:NAME]
+    /// DNS client INDEX TASK NETWORK|gateway… [dns:ADDRESS] [stack:NAME]
     /// ```
     pub(super) fn of(text: &str) -> Self {
         let mut world = Self::default();
@@ -122,10 +122,10 @@ impl World {
             if word.starts_with("dns:") || word.starts_with("stack:") {
                 continue;
             }
-            let lidx = words[0].parse::<u32>().unwrap()
+            let endpoint_index = words[0].parse::<u32>().unwrap()
                 + u32::try_from(self.journal.endpoints.len()).unwrap() * 100;
-            let endpoint = self.endpoint(word, &task_id, lidx);
-            self.journal.endpoints.insert(format!("{lidx}-{word}"), endpoint);
+            let endpoint = self.endpoint(word, &task_id, endpoint_index);
+            self.journal.endpoints.insert(format!("{endpoint_index}-{word}"), endpoint);
         }
         let mut task = fixture::task(words[1], 1);
         task.id = task_id.clone();
@@ -140,7 +140,7 @@ impl World {
         self.view.insert(ItemKey::Task(task_id), Item::Task(Box::new(item)));
     }
 
-    fn endpoint(&self, network: &str, task: &TaskId, lidx: u32) -> Endpoint {
+    fn endpoint(&self, network: &str, task: &TaskId, endpoint_index: u32) -> Endpoint {
         let id = NetworkId::from_text(network);
         let item = swarmnet_model::view::network(&self.view, &id);
         Endpoint {
@@ -151,7 +151,7 @@ impl World {
             internal: item.is_some_and(|n| n.internal),
             mac: [2, 0, 0, 0, 0, 1],
             mtu: 1_450,
-            lidx,
+            endpoint_index,
             sandbox: Some(PathBuf::from("/run/sandbox")),
             resolver_prefix: None,
             upstreams: Vec::new(),
@@ -219,12 +219,17 @@ pub(super) fn query(text: &str) -> Vec<u8> {
 }
 
 /// Asks a zone by UDP and returns the answer as text.
-pub(super) fn ask(zone: &Zone, lidx: u32, text: &str) -> String {
-    ask_bytes(zone, lidx, &query(text), Transport::Udp)
+pub(super) fn ask(zone: &Zone, endpoint_index: u32, text: &str) -> String {
+    ask_bytes(zone, endpoint_index, &query(text), Transport::Udp)
 }
 
-pub(super) fn ask_bytes(zone: &Zone, lidx: u32, message: &[u8], transport: Transport) -> String {
-    let Some(dns_client) = zone.dns_client(lidx) else { return "stranger".to_owned() };
+pub(super) fn ask_bytes(
+    zone: &Zone,
+    endpoint_index: u32,
+    message: &[u8],
+    transport: Transport,
+) -> String {
+    let Some(dns_client) = zone.dns_client(endpoint_index) else { return "stranger".to_owned() };
     let mut out = Vec::new();
     match answer(message, transport, (zone, dns_client), 0, &mut out) {
         Verdict::Reply(_) => text_of(&out),

@@ -87,9 +87,10 @@ impl Server {
         zone: &'a Zone,
         source: Ipv4Addr,
     ) -> Option<&'a Arc<DnsClient>> {
-        let lidx =
+        let endpoint_index =
             u32::from(source).wrapping_sub(u32::from(self.dns_clients.network())) & !DNS_ON_LINK;
-        let dns_client = zone.dns_client(lidx).filter(|_| self.dns_clients.contains(source));
+        let dns_client =
+            zone.dns_client(endpoint_index).filter(|_| self.dns_clients.contains(source));
         if dns_client.is_none() {
             self.counters.strangers.add(1);
         }
@@ -98,7 +99,7 @@ impl Server {
 
     /// Returns a permit to ask upstreams; `None` if the task has reached its limit.
     pub(super) fn enter_forward(&self, dns_client: &DnsClient) -> Option<PeerPermit<u32>> {
-        let permit = self.forwards.acquire(dns_client.lidx);
+        let permit = self.forwards.acquire(dns_client.endpoint_index);
         match &permit {
             Some(_) => self.counters.forwarded.add(1),
             None => self.counters.over_limit.add(1),
@@ -116,17 +117,19 @@ impl Server {
             self.counters.failed_lookups.note_failure(&client.task, query);
             return;
         }
-        let found =
-            self.forwarder.reply(query, client.lidx, client.upstreams_for(query), out).await;
+        let found = self
+            .forwarder
+            .reply(query, client.endpoint_index, client.upstreams_for(query), out)
+            .await;
         if found.as_ref().is_some_and(|answer| answer.has_records()) {
             self.counters.failed_lookups.note_success(&client.task, query);
         } else {
             self.counters.failed_lookups.note_failure(&client.task, query);
         }
         let Some((policy, found)) = self.policy.as_ref().zip(found) else { return };
-        if let Some(addresses) = found.addresses_new_to(client.lidx) {
+        if let Some(addresses) = found.addresses_new_to(client.endpoint_index) {
             match policy.admit(client, query.name(), &addresses).await {
-                true => found.mark_admitted(client.lidx),
+                true => found.mark_admitted(client.endpoint_index),
                 false => self.refuse(query, out),
             }
         }

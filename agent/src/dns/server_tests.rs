@@ -41,8 +41,8 @@ struct TestResolver {
     _directory: tempfile::TempDir,
 }
 
-fn address_of(lidx: u32) -> Ipv4Addr {
-    Ipv4Addr::from(u32::from(Ipv4Addr::new(127, 77, 192, 0)) + lidx)
+fn address_of(endpoint_index: u32) -> Ipv4Addr {
+    Ipv4Addr::from(u32::from(Ipv4Addr::new(127, 77, 192, 0)) + endpoint_index)
 }
 
 impl TestResolver {
@@ -71,21 +71,21 @@ impl TestResolver {
         self.table.view_changed(&Arc::new(world.view), || world.journal.into());
     }
 
-    async fn socket(&self, lidx: u32) -> UdpSocket {
-        let socket = UdpSocket::bind((address_of(lidx), 0)).await.unwrap();
+    async fn socket(&self, endpoint_index: u32) -> UdpSocket {
+        let socket = UdpSocket::bind((address_of(endpoint_index), 0)).await.unwrap();
         socket.connect(self.at).await.unwrap();
         socket
     }
 
-    async fn stream(&self, lidx: u32) -> TcpStream {
+    async fn stream(&self, endpoint_index: u32) -> TcpStream {
         let socket = TcpSocket::new_v4().unwrap();
-        socket.bind((address_of(lidx), 0).into()).unwrap();
+        socket.bind((address_of(endpoint_index), 0).into()).unwrap();
         socket.connect(self.at).await.unwrap()
     }
 
     /// Asks by UDP, again when a datagram was lost.
-    async fn ask(&self, lidx: u32, text: &str) -> String {
-        let socket = self.socket(lidx).await;
+    async fn ask(&self, endpoint_index: u32, text: &str) -> String {
+        let socket = self.socket(endpoint_index).await;
         socket.send(&query(text)).await.unwrap();
         received(&socket).await
     }
@@ -284,10 +284,10 @@ mod timed {
             let _upstream =
                 AbortOnDropHandle::new(TaskTracker::new().spawn(know_one_name(upstream, note)));
             bed.tell(&(0..=greedy).map(|n| format!("asker 1 t{n} gateway\n")).collect::<String>());
-            let lidx = |dns_client: u32| 1 + dns_client * 100;
+            let endpoint_index = |dns_client: u32| 1 + dns_client * 100;
             let mut open = Vec::new();
             for dns_client in 0..greedy {
-                let socket = bed.socket(lidx(dns_client)).await;
+                let socket = bed.socket(endpoint_index(dns_client)).await;
                 for number in 0..64 {
                     let name = format!("n{number}.t{dns_client}.example A");
                     socket.send(&query(&name)).await.unwrap();
@@ -300,7 +300,10 @@ mod timed {
             let all = u64::from(greedy) * 64;
             until("all are forwarded", || bed.resolver.counters().forwarded.get() == all).await;
             let began = Instant::now();
-            assert_eq!(bed.ask(lidx(greedy), "known.example A").await, "NoError 192.0.2.1");
+            assert_eq!(
+                bed.ask(endpoint_index(greedy), "known.example A").await,
+                "NoError 192.0.2.1"
+            );
             assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
             assert_eq!(bed.resolver.counters().over_limit.get(), 0);
             bed.resolver.stop().await;

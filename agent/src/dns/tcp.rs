@@ -38,8 +38,8 @@ pub(super) async fn serve(listener: TcpListener, server: Arc<Server>) {
             }
         };
         let dns_client = dns_client_of(&server, peer);
-        let Some(lidx) = dns_client else { continue };
-        let Some(place) = connections.acquire(lidx) else {
+        let Some(endpoint_index) = dns_client else { continue };
+        let Some(place) = connections.acquire(endpoint_index) else {
             server.counters.over_limit.add(1);
             continue;
         };
@@ -55,7 +55,7 @@ pub(super) async fn serve(listener: TcpListener, server: Arc<Server>) {
 fn dns_client_of(server: &Server, peer: SocketAddr) -> Option<u32> {
     let IpAddr::V4(source) = peer.ip() else { return None };
     let zone = server.table.load();
-    server.dns_client(&zone, source).map(|dns_client| dns_client.lidx)
+    server.dns_client(&zone, source).map(|dns_client| dns_client.endpoint_index)
 }
 
 /// Answers the queries of a connection in turn.

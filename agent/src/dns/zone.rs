@@ -31,7 +31,7 @@ pub struct Zone {
 pub struct DnsClient {
     pub task: TaskId,
     /// Lowest index of the task's attachments; limits count all attachments of a task together.
-    pub lidx: u32,
+    pub endpoint_index: u32,
     /// Stack whose names are preferred.
     stack: Option<Box<str>>,
     /// Link aliases of a standalone container, with their targets.
@@ -99,7 +99,7 @@ impl Zone {
         }
         let dns_clients = by_task.into_iter().flat_map(|(task, own)| {
             let dns_client = Arc::new(dns_client(&names, view, &own, task));
-            own.into_iter().map(move |endpoint| (endpoint.lidx, Arc::clone(&dns_client)))
+            own.into_iter().map(move |endpoint| (endpoint.endpoint_index, Arc::clone(&dns_client)))
         });
         Self { dns_clients: dns_clients.collect(), names }
     }
@@ -109,8 +109,8 @@ impl Zone {
     }
 
     /// Returns the task with an attachment index.
-    pub fn dns_client(&self, lidx: u32) -> Option<&Arc<DnsClient>> {
-        self.dns_clients.get(&lidx)
+    pub fn dns_client(&self, endpoint_index: u32) -> Option<&Arc<DnsClient>> {
+        self.dns_clients.get(&endpoint_index)
     }
 
     /// Returns the DNS client of a task, for any of its attachments.
@@ -209,11 +209,12 @@ fn dns_client(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) 
         if is_task { (upstreams, by_engine) } else { (by_engine.unwrap_or(upstreams), None) };
     let labels = assigned(view, task).map(|assigned| &*assigned.task.service_labels);
     let stack = labels.and_then(stack_of).map(Into::into);
-    let lidx = own.iter().map(|endpoint| endpoint.lidx).min().unwrap_or_default();
+    let endpoint_index =
+        own.iter().map(|endpoint| endpoint.endpoint_index).min().unwrap_or_default();
     let networks = networks.into_values().collect();
     DnsClient {
         task: task.clone(),
-        lidx,
+        endpoint_index,
         stack,
         links: links(view, task),
         networks,

@@ -50,15 +50,15 @@ pub(super) fn write_flows(
             continue;
         }
         let mut flow = CtValue {
-            caddr: route.source,
-            cport: route.source_port,
+            new_client_addr: route.source,
+            new_client_port: route.source_port,
             mac: route.next_hop,
             ifindex,
             ..*flow
         };
         if let Some(served) = served_here(maps, previous, &flow)? {
-            flow.caddr = served.caddr;
-            flow.cport = served.cport;
+            flow.new_client_addr = served.new_client_addr;
+            flow.new_client_port = served.new_client_port;
         }
         if let IpAddr::V6(address) = address {
             flow.flags |= abi::CT_SAME_HOP;
@@ -69,7 +69,7 @@ pub(super) fn write_flows(
         }
         conntrack::add(maps, &key, &flow)?;
         // If this map is full, the copier reads all flows.
-        let _is_full = maps.set::<FloatingFlows>(&key, &flow.svc);
+        let _is_full = maps.set::<FloatingFlows>(&key, &flow.service_index);
         adopted.push((key, route.node));
     }
     Ok(adopted)
@@ -94,7 +94,13 @@ fn served_here(
 ) -> Result<Option<CtValue>, MapError> {
     let Some(previous) = previous.filter(|_| flow.node == 0) else { return Ok(None) };
     let Some(peer) = maps.get::<Peers>(&previous)? else { return Ok(None) };
-    let CtValue { caddr: src, cport: sport, xaddr: dst, xport: dport, .. } = *flow;
+    let CtValue {
+        new_client_addr: src,
+        new_client_port: sport,
+        new_server_addr: dst,
+        new_server_port: dport,
+        ..
+    } = *flow;
     let key =
         CtKey { src, dst, sport, dport, proto: TCP, dir: abi::CT_BACK_FWD, ..CtKey::default() };
     let through = |node| maps.get::<Ct>(&CtKey { node, ..key });
@@ -110,7 +116,8 @@ fn backends(
 ) -> Result<BTreeMap<(NodeKey, Be32), CtValue>, MapError> {
     let key = PortKey { addr: ends.floating, port: ends.port, proto: TCP, pad: 0 };
     let Some(port) = maps.get::<Ports>(&key)? else { return Ok(BTreeMap::new()) };
-    let range = SlotRange::unpack(maps.get::<Svc>(&port.svc)?.unwrap_or_default().mg);
+    let range =
+        SlotRange::unpack(maps.get::<Svc>(&port.service_index)?.unwrap_or_default().mesh_slots);
     let active = BTreeSet::from_iter(maps.slots(range.base, range.count.into())?);
     let nodes = node_keys(maps, own)?;
     let now = now_s();
@@ -119,13 +126,13 @@ fn backends(
         backend.kind == abi::BE_MESH && (active.contains(id) || backend.state != abi::BE_ACTIVE)
     });
     let mut flows = BTreeMap::new();
-    for (be, backend) in all {
+    for (backend_id, backend) in all {
         let Some(node) = nodes.get(&(backend.node & !abi::NODE_ENCRYPTED)) else { continue };
         let flow = CtValue {
-            be,
-            svc: port.svc,
-            xaddr: backend.addr,
-            xport: port.target_port,
+            backend_id,
+            service_index: port.service_index,
+            new_server_addr: backend.addr,
+            new_server_port: port.target_port,
             node: backend.node,
             flags: abi::CT_SEEN_REPLY | if backend.node == 0 { abi::CT_LOCAL_ENTRY } else { 0 },
             // The client's first packet changes this time, and so makes the entry for replies.
@@ -154,10 +161,19 @@ pub(super) fn lead_replies(
         let Some(reply) = pair_of(&key, &flow) else { continue };
         maps.set::<Ct>(
             &reply,
-            &CtValue { xaddr: key.dst, xport: key.dport, caddr: key.src, cport: key.sport, ..flow },
+            &CtValue {
+                new_server_addr: key.dst,
+                new_server_port: key.dport,
+                new_client_addr: key.src,
+                new_client_port: key.sport,
+                ..flow
+            },
         )?;
-        let [client, task] = [(flow.caddr, flow.cport), (flow.xaddr, flow.xport)]
-            .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
+        let [client, task] = [
+            (flow.new_client_addr, flow.new_client_port),
+            (flow.new_server_addr, flow.new_server_port),
+        ]
+        .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
         let datagram =
             encapsulated(abi::VNI_MESH_FWD, abi::VMAC, ETH_IPV4, &empty_ack(client, task));
         if flow.node & abi::NODE_ENCRYPTED != 0 {

@@ -175,11 +175,21 @@ fn read_route(
         false => Be128::default(),
     };
     // The task's node finds its substitute for a client again by the client's own address and port.
-    let (source, source_port) =
-        if node == own { (key.src, key.sport) } else { (flow.caddr, flow.cport) };
+    let (source, source_port) = if node == own {
+        (key.src, key.sport)
+    } else {
+        (flow.new_client_addr, flow.new_client_port)
+    };
     Ok((
         ends,
-        Route { node, gateway: flow.xaddr, source, source_port, next_hop: flow.mac, client6 },
+        Route {
+            node,
+            gateway: flow.new_server_addr,
+            source,
+            source_port,
+            next_hop: flow.mac,
+            client6,
+        },
     ))
 }
 

@@ -118,8 +118,8 @@ impl Plugin {
                 return Err(PluginError::AddressTaken { address });
             }
             if !journal.endpoints.contains_key(&call.endpoint_id) {
-                let lidx = journal.free_lidx().ok_or(PluginError::Full)?;
-                let endpoint = Endpoint { lidx, ..endpoint };
+                let endpoint_index = journal.free_endpoint_index().ok_or(PluginError::Full)?;
+                let endpoint = Endpoint { endpoint_index, ..endpoint };
                 journal.endpoints.insert(call.endpoint_id.clone(), endpoint);
             }
             Ok(())
@@ -156,7 +156,7 @@ impl Plugin {
             internal,
             mac,
             mtu,
-            lidx: 0,
+            endpoint_index: 0,
             sandbox: None,
             resolver_prefix: None,
             has_net_admin,
@@ -413,7 +413,7 @@ mod tests {
             internal: false,
             mac: task_mac(address.ip()),
             mtu: 1450,
-            lidx: 1,
+            endpoint_index: 1,
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),

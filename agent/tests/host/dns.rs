@@ -22,7 +22,7 @@ fn task(name: &str, nameservers: &[&str]) -> Task {
     Task { node_id: Some(NodeId::from_text("n")), spec, status, ..testing::task(name, "s") }
 }
 
-fn endpoint(task: &str, lidx: u32) -> Endpoint {
+fn endpoint(task: &str, endpoint_index: u32) -> Endpoint {
     Endpoint {
         network: NetworkKind::Gateway,
         task: TaskId::from_text(task),
@@ -31,7 +31,7 @@ fn endpoint(task: &str, lidx: u32) -> Endpoint {
         internal: false,
         mac: [2, 0, 0, 0, 0, 1],
         mtu: 1_450,
-        lidx,
+        endpoint_index,
         sandbox: Some(PathBuf::from(SANDBOX)),
         resolver_prefix: None,
         upstreams: Vec::new(),
@@ -56,8 +56,8 @@ fn serve(socket: UdpSocket, addr: Ipv4Addr) {
 }
 
 /// Asks by the attachment of this index; returns the code and the last four bytes, the address.
-fn ask(lidx: u32, label: &str) -> (u8, [u8; 4]) {
-    let source = Ipv4Addr::from(u32::from(DNS_CLIENTS) + lidx);
+fn ask(endpoint_index: u32, label: &str) -> (u8, [u8; 4]) {
+    let source = Ipv4Addr::from(u32::from(DNS_CLIENTS) + endpoint_index);
     let socket = UdpSocket::bind((source, 0)).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     let mut query = b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00".to_vec();
@@ -101,8 +101,8 @@ fn upstreams_that_a_task_names_are_asked_from_its_sandbox_and_those_of_the_host_
         let resolver =
             Resolver::start(sockets, table, Settings::new(UpstreamFiles::resolv_conf(resolv_conf)))
                 .unwrap();
-        let asking = |lidx, label: &'static str| async move {
-            tokio::task::spawn_blocking(move || ask(lidx, label)).await.unwrap()
+        let asking = |endpoint_index, label: &'static str| async move {
+            tokio::task::spawn_blocking(move || ask(endpoint_index, label)).await.unwrap()
         };
         assert_eq!(asking(1, "one").await, (0, [203, 0, 113, 1]));
         assert_eq!(asking(2, "one").await, (0, [203, 0, 113, 2]));

@@ -19,7 +19,7 @@
 #define SWN_MAX_DROPS 64
 #define SWN_CLAIM_TRIES 32
 #define SWN_MAX_FLOODED 256 /* attachments of one network on this node that get a broadcast */
-#define SWN_MAX_DNS_CLIENTS 8192 /* addresses of DNS clients: one per lidx */
+#define SWN_MAX_DNS_CLIENTS 8192 /* addresses of DNS clients: one per endpoint */
 
 #define SWN_RECENT_DATAGRAMS 4096
 #define SWN_DNS_PORT 53
@@ -30,7 +30,7 @@
 #define SWN_DOCKERS 0x7f00000bu     /* 127.0.0.11, Docker's resolver in each container */
 #define SWN_MESH_SELF 0xa9fe5701u   /* 169.254.87.1, the mesh for processes of the host */
 #define SWN_STAND_IN 0xa9fe5702u    /* 169.254.87.2, for clients that a task could not answer */
-#define SWN_DNS_CLIENTS 0xa9fec000u      /* 169.254.192.0/19, + lidx: tasks as seen by the resolver */
+#define SWN_DNS_CLIENTS 0xa9fec000u      /* 169.254.192.0/19, + endpoint index: tasks as seen by the resolver */
 #define SWN_DNS_CLIENTS_MASK 0xffffe000u
 #define SWN_DNS_ON_LINK 0x00002000u /* added to that address if the task has asked inside its subnet */
 

@@ -5,8 +5,8 @@
 
 #include "abi/common.h"
 
-enum lflag {
-	LFLAG_VIP_FLOWS = 1, /* replies to this endpoint need a VIP_REV lookup */
+enum endpoint_flag {
+	ENDPOINT_HAS_VIP_FLOWS = 1, /* replies to this endpoint need a VIP_REV lookup */
 };
 
 enum ct_dir {
@@ -20,11 +20,11 @@ enum ct_dir {
 
 enum ct_flag {
 	CT_SEEN_REPLY = 1,
-	CT_FIN_A = 2, /* from the client */
-	CT_FIN_B = 4, /* from the backend */
+	CT_CLIENT_FIN = 2, /* from the client */
+	CT_SERVER_FIN = 4, /* from the backend */
 	CT_RST = 8,
 	CT_HAIRPIN = 16,
-	CT_CLIENT_RW = 32,   /* caddr:cport differ from the packet the client sent */
+	CT_CLIENT_REWRITTEN = 32,   /* new_client_addr:new_client_port differ from the packet the client sent */
 	CT_LOCAL_ENTRY = 64, /* BACK_REV: this node is the entry node */
 	CT_TO_HOST = 128,    /* the client is a process of this host */
 	CT_TO_TASK = 256,    /* the client is a task of this node */
@@ -68,7 +68,7 @@ struct ct_key {
 SWN_SIZE(ct_key, 24);
 
 /*
- * Meaning of xaddr:xport / caddr:cport per direction (ct_pair() derives the other half):
+ * Meaning of new_server_addr:new_server_port / new_client_addr:new_client_port per direction (ct_pair() derives the other half):
  *   VIP_FWD    x = backend                c unused
  *   VIP_REV    x = VIP                    c unused
  *   VIP_FWD in VNI_HOST: a connection of the host's stack with a published port; x, c, be unused
@@ -79,12 +79,12 @@ SWN_SIZE(ct_key, 24);
  *   BACK_REV   x unused                   c = client as the entry node sent it; node = entry node
  */
 struct ct_val {
-	__u32 be;
-	__u32 svc;
-	__be32 xaddr;
-	__be32 caddr;
-	__be16 xport;
-	__be16 cport;
+	__u32 backend_id;
+	__u32 service_index;
+	__be32 new_server_addr;
+	__be32 new_client_addr;
+	__be16 new_server_port;
+	__be16 new_client_port;
 	__u32 node;
 	__u32 ifindex; /* device towards the client */
 	__u8 mac[6];   /* next hop towards the client */
@@ -124,7 +124,7 @@ struct sock_val {
 	__be32 addr;
 	__be16 port;
 	__u16 pad;
-	__u32 svc; /* 0: the resolver */
+	__u32 service_index; /* 0: the resolver */
 };
 SWN_SIZE(sock_val, 12);
 

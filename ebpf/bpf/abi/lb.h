@@ -46,18 +46,19 @@ enum client_list { /* bits of `owner` in a prefix6_key */
 	LIST_DENY = 1 << 30, /* in allow_src6: the clients that a service denies */
 };
 
-struct svc { /* sel, mg, mgl: base(32) | count(16) | tag(16), one aligned word each */
-	__u64 sel; /* VIP slots */
-	__u64 mg;  /* slots of the mesh */
-	__u64 mgl; /* backends on this node or in its zone, for a VIP and with PORT_LOCAL_PREF; 0 = none */
+/* A range of slots is base(32) | count(16) | tag(16), so that the agent replaces it with one store. */
+struct service {
+	__u64 vip_slots;
+	__u64 mesh_slots;
+	__u64 near_slots; /* backends on this node or in its zone, for a VIP and with PORT_LOCAL_PREF; 0 = none */
 	__u32 vni;
 	__be32 vip;
 	__u32 flags; /* enum svc_flag */
 	__u32 pad[7];
 };
-SWN_SIZE(svc, 64);
+SWN_SIZE(service, 64);
 
-struct be {
+struct backend {
 	__u32 vni;
 	__be32 addr;
 	__u32 node;
@@ -66,10 +67,10 @@ struct be {
 	__u8 state; /* enum be_state */
 	__u8 kind;  /* enum be_kind */
 	__u32 generation;
-	__u32 lidx;
+	__u32 endpoint_index;
 	__u32 has_policy; /* as in struct ep */
 };
-SWN_SIZE(be, 36);
+SWN_SIZE(backend, 36);
 
 struct port_key {
 	__be32 addr; /* 0 = any address of the node */
@@ -80,7 +81,7 @@ struct port_key {
 SWN_SIZE(port_key, 8);
 
 struct port {
-	__u32 svc;
+	__u32 service_index;
 	__be16 target_port;
 	__u16 flags; /* enum port_flag */
 };
@@ -105,13 +106,13 @@ struct mesh_target { /* a published task of this node */
 	__u8 nets;                           /* used entries of `net` */
 	__u8 encrypted;                      /* 1: reached only through the encrypted tunnel */
 	struct net net[SWN_MAX_SUBNETS];     /* the task's own overlay subnets */
-	__u32 svc;                           /* its service in the mesh */
+	__u32 service_index;                           /* its service in the mesh */
 };
 SWN_SIZE(mesh_target, 80);
 
-struct allow_key { /* longest prefix match: prefixlen includes svc (32 + n) */
+struct allow_key { /* longest prefix match: prefixlen includes service_index (32 + n) */
 	__u32 prefixlen;
-	__u32 svc;
+	__u32 service_index;
 	__be32 addr;
 };
 SWN_SIZE(allow_key, 12);

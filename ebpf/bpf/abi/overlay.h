@@ -74,7 +74,7 @@ struct iface {
 	__be32 mask;
 	__u8 mac[6]; /* of the task side; for an uplink, of the device itself */
 	__u16 flags; /* enum iface_flag */
-	__u32 lidx;
+	__u32 endpoint_index;
 	__u32 next; /* ring of the attachments of one network on this node; 0: no other one */
 };
 SWN_SIZE(iface, 28);
@@ -89,10 +89,10 @@ struct ep {
 	__u8 kind; /* enum ep_kind */
 	__u8 state;
 	__u16 flags;
-	__u32 lidx;
+	__u32 endpoint_index;
 	__u32 node;
 	__u32 ifindex;
-	__u32 svc;
+	__u32 service_index;
 	__be32 addr; /* copy of the key: hash elements may be recycled while a program reads them */
 	__u8 mac[6];
 	__u16 pad;

@@ -50,7 +50,7 @@ struct identity { /* hashes, the same on all nodes */
 };
 SWN_SIZE(identity, 24);
 
-struct ep_policy { /* endpoint of this node, by lidx */
+struct ep_policy { /* endpoint of this node, by endpoint index */
 	struct identity identity;
 	__u64 policy; /* hash of the rules for callers, or for a gateway's egress; 0: none */
 	__u32 tags;   /* 1: multicasts to other nodes name the task (lib/policy/tag.h) */
@@ -98,7 +98,7 @@ struct policy_ct_key { /* connection as an endpoint of this node sees it */
 	__be16 port, peer_port;
 	__u8 proto;
 	__u8 is_ipv6;
-	__u16 lidx;
+	__u16 endpoint_index;
 };
 SWN_SIZE(policy_ct_key, 20);
 

@@ -12,7 +12,7 @@
 
 /* Published port that a client has called, and the way back to the client. */
 struct entry {
-	__u32 svc;
+	__u32 service_index;
 	__u32 ifindex;      /* device towards the client */
 	__be16 target_port;
 	__u16 port_flags;
@@ -28,7 +28,7 @@ static __always_inline int is_external_ipv4(const struct entry *e)
 
 static __always_inline void enter_port(struct entry *e, const struct port *port)
 {
-	e->svc = port->svc;
+	e->service_index = port->service_index;
 	e->target_port = port->target_port;
 	e->port_flags = port->flags;
 }
@@ -52,7 +52,7 @@ static __noinline int find_port(const struct pkt *p, struct entry *e)
  */
 static __always_inline int client_allowed(const struct pkt *p, const struct entry *e)
 {
-	struct allow_key k = { .prefixlen = 64, .svc = e->svc, .addr = p->src };
+	struct allow_key k = { .prefixlen = 64, .service_index = e->service_index, .addr = p->src };
 	struct conf *c = the_conf();
 
 	if (!(e->port_flags & PORT_ALLOWLIST))
@@ -76,7 +76,7 @@ CHECKED_ONCE int client_refusal(const struct pkt *p, const struct entry *e)
 	if (is_tunnel_port(p->proto, p->sport) &&
 	    (e->flags & ENTRY_IPV6 || table_lookup(peers, &client) || bpf_map_lookup_elem(&local_addrs, &client)))
 		return DROP_VTEP_PEER;
-	if (!(e->flags & (CT_TO_TASK | ENTRY_IPV6)) && is_banned(client, e->svc, e->port_flags) &&
+	if (!(e->flags & (CT_TO_TASK | ENTRY_IPV6)) && is_banned(client, e->service_index, e->port_flags) &&
 	    !bpf_map_lookup_elem(&local_addrs, &client))
 		return DROP_BANNED;
 	return client_allowed(p, e) ? 0 : DROP_NOT_ALLOWED;

@@ -42,7 +42,7 @@ static __always_inline __u32 read_slot(__u32 index)
 
 static __always_inline int is_on_silent_node(__u32 id)
 {
-	struct be *b = table_lookup(backends, &id);
+	struct backend *b = table_lookup(backends, &id);
 
 	return b && health_of(b->node) != NODE_ANSWERS;
 }
@@ -108,21 +108,21 @@ CHECKED_ONCE __u32 choose_for_vip(__u64 range, __u32 hash)
 }
 
 /* Returns the backend for a VIP: a near one, unless there is none on an answering node. */
-static __always_inline __u32 vip_pick(const struct svc *s, __u32 hash)
+static __always_inline __u32 vip_pick(const struct service *s, __u32 hash)
 {
-	__u64 near = read_range(&s->mgl);
+	__u64 near = read_range(&s->near_slots);
 	__u32 id = near ? choose_for_vip(near, hash) : ON_SILENT_NODE;
 
-	return id & ON_SILENT_NODE ? choose_for_vip(read_range(&s->sel), hash) & ~ON_SILENT_NODE : id;
+	return id & ON_SILENT_NODE ? choose_for_vip(read_range(&s->vip_slots), hash) & ~ON_SILENT_NODE : id;
 }
 
 /* Returns the backend for a published port, with the same preference. */
-static __always_inline __u32 mesh_pick(const struct svc *s, __u32 port_flags, const struct ct_key *k)
+static __always_inline __u32 mesh_pick(const struct service *s, __u32 port_flags, const struct ct_key *k)
 {
-	__u64 near = port_flags & PORT_LOCAL_PREF ? read_range(&s->mgl) : 0;
+	__u64 near = port_flags & PORT_LOCAL_PREF ? read_range(&s->near_slots) : 0;
 	__u32 hash = mesh_hash(k, port_flags), id = near ? choose_for_port(near, hash) : ON_SILENT_NODE;
 
-	return id & ON_SILENT_NODE ? choose_for_port(read_range(&s->mg), hash) & ~ON_SILENT_NODE : id;
+	return id & ON_SILENT_NODE ? choose_for_port(read_range(&s->mesh_slots), hash) & ~ON_SILENT_NODE : id;
 }
 
 #endif /* SWN_BACKEND_H */

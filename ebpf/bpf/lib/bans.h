@@ -37,28 +37,28 @@ static __always_inline int has_ban4(const struct prefix6_key *k, __be32 client)
 	return 0;
 }
 
-static __always_inline int is_denied(struct prefix6_key *k, __u32 svc, __u32 port_flags)
+static __always_inline int is_denied(struct prefix6_key *k, __u32 service_index, __u32 port_flags)
 {
-	k->owner |= LIST_DENY | svc;
+	k->owner |= LIST_DENY | service_index;
 	return port_flags & PORT_DENYLIST && bpf_map_lookup_elem(&allow_src6, k);
 }
 
 /* True for a banned IPv4 client. A node is none, even if it has joined after the ban. */
-CHECKED_ONCE int is_banned(__be32 client, __u32 svc, __u32 port_flags)
+CHECKED_ONCE int is_banned(__be32 client, __u32 service_index, __u32 port_flags)
 {
 	struct prefix6_key k = { .prefixlen = 64, .owner = LIST_IPV4, .addr = { { client } } };
 
-	return (has_ban4(&k, client) || is_denied(&k, svc, port_flags)) && !table_lookup(peers, &k.addr);
+	return (has_ban4(&k, client) || is_denied(&k, service_index, port_flags)) && !table_lookup(peers, &k.addr);
 }
 
-CHECKED_ONCE int is_banned6(const struct addr6 *client, __u32 svc, __u32 port_flags)
+CHECKED_ONCE int is_banned6(const struct addr6 *client, __u32 service_index, __u32 port_flags)
 {
 	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX };
 
 	if (!client)
 		return 0;
 	k.addr = *client;
-	return has_ban(&k) || is_denied(&k, svc, port_flags);
+	return has_ban(&k) || is_denied(&k, service_index, port_flags);
 }
 
 /* True for an IPv6 client that is banned by its alias, as a task's log shows it. */

@@ -16,7 +16,7 @@
 #include "lib/backend.h"
 #include "lib/shares.h"
 
-#define CT_ENDS (CT_FIN_A | CT_FIN_B | CT_RST)
+#define CT_ENDS (CT_CLIENT_FIN | CT_SERVER_FIN | CT_RST)
 #define CT_STATE (CT_SEEN_REPLY | CT_ENDS)
 /* Substitutes for a client's port that follow from the client, and so can be found again. Further ones are random. */
 #define KNOWN_SUBSTITUTES 4
@@ -78,7 +78,7 @@ static __always_inline void ct_remove(const struct ct_key *k)
 
 	if (!v)
 		return;
-	charge_share(&ct_shares, share_of(v->svc, k->proto), -1);
+	charge_share(&ct_shares, share_of(v->service_index, k->proto), -1);
 	table_delete(ct_open, k);
 }
 
@@ -89,14 +89,14 @@ static __always_inline int same_key(const struct ct_key *a, const struct ct_key 
 		 (a->dir ^ b->dir));
 }
 
-static __always_inline int ct_closing(const struct ct_val *v)
+static __always_inline int ct_is_closed(const struct ct_val *v)
 {
-	return v->flags & CT_RST || (v->flags & (CT_FIN_A | CT_FIN_B)) == (CT_FIN_A | CT_FIN_B);
+	return v->flags & CT_RST || (v->flags & (CT_CLIENT_FIN | CT_SERVER_FIN)) == (CT_CLIENT_FIN | CT_SERVER_FIN);
 }
 
-static __always_inline int ct_dead(const struct ct_val *v)
+static __always_inline int ct_has_ended(const struct ct_val *v)
 {
-	return ct_closing(v) || v->expires < now_s();
+	return ct_is_closed(v) || v->expires < now_s();
 }
 
 static __always_inline __u32 ct_timeout(__u8 proto, __u32 flags, __u32 established)
@@ -105,7 +105,7 @@ static __always_inline __u32 ct_timeout(__u8 proto, __u32 flags, __u32 establish
 		return CT_ICMP;
 	if (proto != IPPROTO_TCP)
 		return CT_OTHER;
-	if (flags & CT_RST || (flags & (CT_FIN_A | CT_FIN_B)) == (CT_FIN_A | CT_FIN_B))
+	if (flags & CT_RST || (flags & (CT_CLIENT_FIN | CT_SERVER_FIN)) == (CT_CLIENT_FIN | CT_SERVER_FIN))
 		return CT_TCP_CLOSING;
 	return established ? CT_TCP_ESTABLISHED : CT_TCP_NEW;
 }
@@ -125,19 +125,19 @@ static __always_inline void fill_pair(const struct ct_key *k, const struct ct_va
 		int remote = k->dir == CT_BACK_REV && !(v->flags & CT_LOCAL_ENTRY);
 		int vip = k->dir == CT_VIP_REV;
 
-		out->src = vip ? k->dst : v->caddr;
-		out->sport = vip ? k->dport : v->cport;
-		out->dst = remote ? k->src : v->xaddr;
-		out->dport = remote || vip ? k->sport : v->xport;
+		out->src = vip ? k->dst : v->new_client_addr;
+		out->sport = vip ? k->dport : v->new_client_port;
+		out->dst = remote ? k->src : v->new_server_addr;
+		out->dport = remote || vip ? k->sport : v->new_server_port;
 		out->node = remote ? v->node : 0;
 		out->dir = vip ? CT_VIP_FWD : remote ? CT_BACK_FWD : CT_ENTRY_FWD;
 		return;
 	}
 	/* reply's direction: from the backend to the client, as the backend sees the client */
-	out->src = v->xaddr;
-	out->sport = k->dir == CT_VIP_FWD ? k->dport : v->xport;
-	out->dst = k->dir == CT_VIP_FWD ? k->src : v->caddr;
-	out->dport = k->dir == CT_VIP_FWD ? k->sport : v->cport;
+	out->src = v->new_server_addr;
+	out->sport = k->dir == CT_VIP_FWD ? k->dport : v->new_server_port;
+	out->dst = k->dir == CT_VIP_FWD ? k->src : v->new_client_addr;
+	out->dport = k->dir == CT_VIP_FWD ? k->sport : v->new_client_port;
 	out->dir = k->dir == CT_VIP_FWD ? CT_VIP_REV : CT_BACK_REV;
 	if (k->dir == CT_ENTRY_FWD && v->node) {
 		out->node = v->node;
@@ -153,7 +153,7 @@ CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct 
 }
 
 /* True if an entry names `other` as the other entry of its flow. */
-CHECKED_ONCE int ct_names(const struct ct_key *k, const struct ct_val *v, const struct ct_key *other)
+CHECKED_ONCE int ct_is_paired_with(const struct ct_key *k, const struct ct_val *v, const struct ct_key *other)
 {
 	struct ct_key named;
 
@@ -174,15 +174,15 @@ static __always_inline void ct_mirror(const struct ct_key *k, const struct ct_va
 		out->flags ^= CT_HAIRPIN_BACK;
 		return;
 	}
-	out->xaddr = back ? k->src : k->dst;
+	out->new_server_addr = back ? k->src : k->dst;
 	if (k->dir == CT_VIP_FWD || k->dir == CT_VIP_REV)
 		return;
-	out->xport = back ? k->sport : k->dport;
-	out->caddr = back ? k->dst : k->src;
-	out->cport = back ? k->dport : k->sport;
+	out->new_server_port = back ? k->sport : k->dport;
+	out->new_client_addr = back ? k->dst : k->src;
+	out->new_client_port = back ? k->dport : k->sport;
 	if (k->dir == CT_BACK_FWD) {
-		out->xaddr = 0;
-		out->xport = 0;
+		out->new_server_addr = 0;
+		out->new_server_port = 0;
 	}
 }
 
@@ -197,7 +197,7 @@ static __always_inline struct ct_val *ct_other(const struct ct_key *k, const str
 
 	ct_pair(k, v, other);
 	o = ct_find(other);
-	return o && ct_names(other, o, k) ? o : 0;
+	return o && ct_is_paired_with(other, o, k) ? o : 0;
 }
 
 /*
@@ -218,10 +218,10 @@ static __always_inline void ct_note(struct ct_val *v, __u32 flags, __u32 expires
 }
 
 /* True if the same client's flow now comes through another entry node. */
-static __always_inline int ct_moved(const struct ct_val *old, const struct ct_val *v)
+static __always_inline int ct_changed_entry_node(const struct ct_val *old, const struct ct_val *v)
 {
-	return old->caddr && old->caddr == v->caddr && old->cport == v->cport &&
-	       (old->xport == v->xport || !old->xport || !v->xport);
+	return old->new_client_addr && old->new_client_addr == v->new_client_addr && old->new_client_port == v->new_client_port &&
+	       (old->new_server_port == v->new_server_port || !old->new_server_port || !v->new_server_port);
 }
 
 /* Moves an entry back to `ct_new`, where the first copy usually still exists. */
@@ -247,7 +247,7 @@ static __always_inline void ct_tell_agent(const struct ct_flow *flow)
 		return;
 	port = published_port(k->dst, k->dport, IPPROTO_TCP);
 	if (port && port->flags & PORT_FLOATING)
-		bpf_map_update_elem(&floating_flows, k, &flow->val.svc, BPF_ANY);
+		bpf_map_update_elem(&floating_flows, k, &flow->val.service_index, BPF_ANY);
 }
 
 /* Writes both entries of the flow in SCRATCH_LEAF to the right table. `known`: the flow is in `ct_open`. */
@@ -261,7 +261,7 @@ CHECKED_ONCE int ct_store(int known, int established)
 		table_update(ct_open, &flow->other, &flow->mirror, BPF_ANY);
 		/* A later packet tries again if the table has not grown yet. */
 		if (table_update(ct_open, &flow->key, &flow->val, BPF_ANY) && !known)
-			charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), -2);
+			charge_share(&ct_shares, share_of(flow->val.service_index, flow->key.proto), -2);
 	} else {
 		ct_leave(&flow->other, &flow->mirror);
 		if (!known)
@@ -289,8 +289,8 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 	flow->val = *v;
 	o = ct_other(&flow->key, &flow->val, &flow->other);
 	known = !!table_lookup(ct_open, &flow->key);
-	established = !ct_closing(&flow->val) &&
-		      (known || (goes_on && charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), 2)));
+	established = !ct_is_closed(&flow->val) &&
+		      (known || (goes_on && charge_share(&ct_shares, share_of(flow->val.service_index, flow->key.proto), 2)));
 	if (o) {
 		ct_note(o, flow->val.flags, flow->val.expires);
 		if (established ? known && table_lookup(ct_open, &flow->other) : !known)
@@ -302,7 +302,7 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 		 * the tuple belongs to another flow, or to the same flow through another entry node
 		 */
 		o = ct_find(&flow->other);
-		if (o && (!goes_on || !ct_moved(o, &flow->mirror)))
+		if (o && (!goes_on || !ct_changed_entry_node(o, &flow->mirror)))
 			return 0;
 	}
 	return ct_store(known, established);
@@ -324,8 +324,8 @@ CHECKED_ONCE int ct_update(const struct ct_key *k, struct ct_val *v, const struc
 	if (p->proto == IPPROTO_TCP && p->tcp & TCP_RST)
 		flags |= CT_RST;
 	if (p->proto == IPPROTO_TCP && p->tcp & TCP_FIN)
-		flags |= reply ? CT_FIN_B : CT_FIN_A;
-	goes_on = !reply && flags & CT_SEEN_REPLY && !ct_closing(v) &&
+		flags |= reply ? CT_SERVER_FIN : CT_CLIENT_FIN;
+	goes_on = !reply && flags & CT_SEEN_REPLY && !ct_is_closed(v) &&
 		  (p->proto != IPPROTO_TCP || p->tcp & TCP_ACK);
 	expires = now + ct_timeout(p->proto, flags, goes_on || v->expires > now + CT_TCP_NEW);
 	if (flags == v->flags && expires == v->expires)
@@ -345,7 +345,7 @@ CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 	if (!k || !v || !flow)
 		return 0;
 	flow->key = *k;
-	if ((flow->key.dir == CT_VIP_FWD || flow->key.dir == CT_BACK_REV || !ct_closing(v)) &&
+	if ((flow->key.dir == CT_VIP_FWD || flow->key.dir == CT_BACK_REV || !ct_is_closed(v)) &&
 	    ct_other(&flow->key, v, &flow->other)) {
 		ct_remove(&flow->other);
 		table_delete(ct_new, &flow->other);
@@ -380,7 +380,7 @@ CHECKED_ONCE int ct_find_client(struct ct_key *rev, __be32 client, __u32 port)
 		BARRIER(client); /* clang would compute the hash ahead, and keep its parts on the stack */
 		key->dport = n ? substitute_port(client, port, n - 1) : port;
 		v = table_lookup(ct_open, key);
-		if (v && v->caddr == client && v->cport == port) {
+		if (v && v->new_client_addr == client && v->new_client_port == port) {
 			rev->dport = key->dport;
 			return 1;
 		}
@@ -397,7 +397,7 @@ static __always_inline int ct_superseded(const struct ct_key *k, const struct ct
 {
 	struct ct_val *later;
 
-	if (!ct_closing(v) || p->tcp & (TCP_FIN | TCP_RST) ||
+	if (!ct_is_closed(v) || p->tcp & (TCP_FIN | TCP_RST) ||
 	    v->expires + CT_IN_FLIGHT >= now_s() + CT_TCP_CLOSING)
 		return 0;
 	ct_pair(k, v, rev);
@@ -409,7 +409,7 @@ static __always_inline int ct_superseded(const struct ct_key *k, const struct ct
  * True if a packet may belong to the flow with the same tuple. For a SYN, this means a repeated
  * SYN: no side has ended the flow, and the entry for the answer exists.
  */
-static __always_inline int ct_goes_on(const struct ct_key *k, const struct ct_val *v,
+static __always_inline int ct_is_same_connection(const struct ct_key *k, const struct ct_val *v,
 				      const struct pkt *p)
 {
 	struct ct_key other = {};
@@ -418,7 +418,7 @@ static __always_inline int ct_goes_on(const struct ct_key *k, const struct ct_va
 		return 1;
 	if (p->proto == IPPROTO_TCP && !is_syn(p))
 		return !ct_superseded(k, v, p, &other);
-	if (ct_dead(v))
+	if (ct_has_ended(v))
 		return 0;
 	return p->proto != IPPROTO_TCP || (!(v->flags & CT_ENDS) && ct_other(k, v, &other));
 }
@@ -426,18 +426,18 @@ static __always_inline int ct_goes_on(const struct ct_key *k, const struct ct_va
 /* Decides whether a flow keeps its backend; a draining backend keeps its flows. */
 CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const struct pkt *p)
 {
-	struct be *b;
+	struct backend *b;
 	int stream;
 	__u32 id;
 
 	if (!k || !v || !p)
 		return RESELECT;
-	id = v->be;
+	id = v->backend_id;
 	stream = p->proto == IPPROTO_TCP && !is_syn(p);
 	b = table_lookup(backends, &id);
 	if (p->err)
 		return b ? USE : RESELECT;
-	if (!ct_goes_on(k, v, p))
+	if (!ct_is_same_connection(k, v, p))
 		return RESELECT;
 	if (!b)
 		return stream ? RESET : RESELECT;

@@ -15,8 +15,8 @@ enum claim {
 /* True if an existing reverse entry belongs to the same flow. */
 static __always_inline int ct_same_flow(const struct ct_val *a, const struct ct_val *b)
 {
-	return a->be == b->be && a->xaddr == b->xaddr && a->xport == b->xport &&
-	       a->caddr == b->caddr && a->cport == b->cport && a->node == b->node;
+	return a->backend_id == b->backend_id && a->new_server_addr == b->new_server_addr && a->new_server_port == b->new_server_port &&
+	       a->new_client_addr == b->new_client_addr && a->new_client_port == b->new_client_port && a->node == b->node;
 }
 
 /*
@@ -24,7 +24,7 @@ static __always_inline int ct_same_flow(const struct ct_val *a, const struct ct_
  * taken. A datagram does not say that no more will follow: a client with 500 DNS queries a second
  * would use up all ports.
  */
-static __always_inline int ct_rests(const struct ct_key *k, const struct ct_val *v)
+static __always_inline int ct_is_idle_request(const struct ct_key *k, const struct ct_val *v)
 {
 	return k->proto != IPPROTO_TCP && k->proto != IPPROTO_ICMP &&
 	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !table_lookup(ct_open, k);
@@ -49,10 +49,10 @@ CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
 	old = ct_find(&copy->key);
 	if (old && old->expires >= now_s()) {
 		same = ct_same_flow(old, &copy->val);
-		if (how & CLAIM_STREAM && (same || ct_moved(old, &copy->val)))
+		if (how & CLAIM_STREAM && (same || ct_changed_entry_node(old, &copy->val)))
 			copy->val.flags |= old->flags & CT_STATE;
 		else if (!same &&
-			 !(how & CLAIM_CLOSED && (ct_closing(old) || ct_rests(&copy->key, old))))
+			 !(how & CLAIM_CLOSED && (ct_is_closed(old) || ct_is_idle_request(&copy->key, old))))
 			return DROP_CT_COLLISION;
 		v->flags = copy->val.flags;
 	}
@@ -73,14 +73,14 @@ CHECKED_ONCE int ct_claim_client(struct ct_key *k, struct ct_val *v, __u32 how)
 
 	if (!k || !v)
 		return DROP_MALFORMED;
-	if (how & CLAIM_STREAM && ct_find_client(k, v->caddr, v->cport) && k->dport != v->cport)
-		v->flags |= CT_CLIENT_RW;
+	if (how & CLAIM_STREAM && ct_find_client(k, v->new_client_addr, v->new_client_port) && k->dport != v->new_client_port)
+		v->flags |= CT_CLIENT_REWRITTEN;
 	rc = ct_claim(k, v, how);
 	if (rc != DROP_CT_COLLISION)
 		return rc;
-	v->flags |= CT_CLIENT_RW;
+	v->flags |= CT_CLIENT_REWRITTEN;
 	for (i = 0; i < SWN_CLAIM_TRIES; i++) {
-		k->dport = substitute_port(v->caddr, v->cport, i);
+		k->dport = substitute_port(v->new_client_addr, v->new_client_port, i);
 		rc = ct_claim(k, v, i < SWN_CLAIM_TRIES / 2 ? 0 : CLAIM_CLOSED);
 		if (rc != DROP_CT_COLLISION)
 			return rc;

@@ -13,17 +13,17 @@ struct hop {
 	__u32 vni;
 	__u32 node;
 	__u32 ifindex;
-	__u32 lidx;
+	__u32 endpoint_index;
 	__u8 mac[6];
 	__u16 has_policy;
 };
 
-static __always_inline void hop_of_be(struct hop *h, const struct be *b)
+static __always_inline void hop_of_backend(struct hop *h, const struct backend *b)
 {
 	h->vni = b->vni;
 	h->node = b->node;
 	h->ifindex = b->ifindex;
-	h->lidx = b->lidx;
+	h->endpoint_index = b->endpoint_index;
 	h->has_policy = b->has_policy;
 	__builtin_memcpy(h->mac, b->mac, 6);
 }

@@ -9,7 +9,7 @@
 struct ring {
 	__u32 vni;
 	__u32 next, stop;  /* interface indexes; `next` is 0 at the end */
-	__u32 sender;      /* lidx; 0: on another node */
+	__u32 sender;      /* endpoint_index; 0: on another node */
 };
 
 /*
@@ -30,7 +30,7 @@ CHECKED_ONCE int advance_ring(struct pkt *p, struct ring *ring)
 		return DROP_MCAST_BCAST;
 	index = ifc->next;
 	ring->next = index == ring->stop ? 0 : index;
-	return takes_multicast(p, ring->sender, ifc->lidx, ring->vni) ? 0 : DROP_POLICY;
+	return takes_multicast(p, ring->sender, ifc->endpoint_index, ring->vni) ? 0 : DROP_POLICY;
 }
 
 /*
@@ -64,10 +64,10 @@ static __always_inline int flood_ring(struct __sk_buff *skb, struct pkt *p, stru
 static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc)
 {
 	struct conf *c = the_conf();
-	struct ep_policy *own = policy_of(ifc->lidx);
+	struct ep_policy *own = policy_of(ifc->endpoint_index);
 	struct ether eth, marked;
 
-	if (swn_test || !c || READ_CTX(skb, gso_size) || load_ether(skb, &eth) || !flood_allowed(ifc->lidx))
+	if (swn_test || !c || READ_CTX(skb, gso_size) || load_ether(skb, &eth) || !flood_allowed(ifc->endpoint_index))
 		return 0;
 	marked = eth;
 	marked.proto = bpf_htons(SWN_ETH_FLOOD);
@@ -83,7 +83,7 @@ static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc
 /* Sends a task's broadcast or multicast to the other tasks of its network. */
 static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
-	struct ring ring = { .vni = ifc->vni, .next = ifc->next, .stop = in_dev(skb), .sender = ifc->lidx };
+	struct ring ring = { .vni = ifc->vni, .next = ifc->next, .stop = in_dev(skb), .sender = ifc->endpoint_index };
 
 	flood_agent(skb, ifc);
 	return flood_ring(skb, p, &ring);

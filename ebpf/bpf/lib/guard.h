@@ -83,9 +83,9 @@ CHECKED_ONCE int copy_allowed(void)
 }
 
 /* Returns what an attachment has asked of the agent in this second. */
-static __always_inline struct asked *asked_by(__u32 lidx)
+static __always_inline struct asked *asked_by(__u32 endpoint_index)
 {
-	struct asked *a = bpf_map_lookup_elem(&asked, &lidx);
+	struct asked *a = bpf_map_lookup_elem(&asked, &endpoint_index);
 	__u32 now = now_s();
 
 	if (a && a->second != now) {
@@ -97,9 +97,9 @@ static __always_inline struct asked *asked_by(__u32 lidx)
 }
 
 /* True if the attachment may send another broadcast or multicast to other nodes this second. */
-static __noinline int flood_allowed(__u32 lidx)
+static __noinline int flood_allowed(__u32 endpoint_index)
 {
-	struct asked *a = asked_by(lidx);
+	struct asked *a = asked_by(endpoint_index);
 
 	return a && ++a->floods <= MAX_FLOODS;
 }

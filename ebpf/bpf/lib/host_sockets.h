@@ -79,7 +79,7 @@ static __noinline int open_of_stack(const struct ct_key *inbound, __u32 tcp)
 {
 	struct ct_val *flow = ct_find(inbound);
 
-	if (flow && !ct_dead(flow))
+	if (flow && !ct_has_ended(flow))
 		return 0;
 	if (flow)
 		ct_forget(inbound, flow);

@@ -46,7 +46,7 @@ CHECKED_ONCE __be32 client_for(__be32 gw_addr, __u32 port, __u32 proto, __be32 c
  * Claims the tuple that a backend answers to, and completes the forward entry; returns 0 or a drop
  * reason.
  */
-static __always_inline int entry_claim(struct ct_flow *flow, const struct be *b, const struct entry *e, __u32 how)
+static __always_inline int entry_claim(struct ct_flow *flow, const struct backend *b, const struct entry *e, __u32 how)
 {
 	struct conf *c = the_conf();
 	struct ct_key *k = &flow->key, *rev = &flow->other;
@@ -65,18 +65,18 @@ static __always_inline int entry_claim(struct ct_flow *flow, const struct be *b,
 	if (!v->node)
 		rev->dst = client_for(rev->src, rev->sport, rev->proto, rev->dst);
 	if (rev->dst != k->src) {
-		v->flags |= CT_CLIENT_RW;
+		v->flags |= CT_CLIENT_REWRITTEN;
 		rev->dport = substitute_port(k->src, k->sport, 0);
 	}
-	v->xaddr = k->dst;
-	v->xport = k->dport;
-	v->caddr = k->src;
-	v->cport = k->sport;
+	v->new_server_addr = k->dst;
+	v->new_server_port = k->dport;
+	v->new_client_addr = k->src;
+	v->new_client_port = k->sport;
 	rc = ct_claim_client(rev, v, how);
-	v->xaddr = rev->src;
-	v->xport = rev->sport;
-	v->caddr = rev->dst;
-	v->cport = rev->dport;
+	v->new_server_addr = rev->src;
+	v->new_server_port = rev->sport;
+	v->new_client_addr = rev->dst;
+	v->new_client_port = rev->dport;
 	return rc;
 }
 
@@ -89,19 +89,19 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 {
 	struct ct_flow *flow = ct_new_flow(k);
 	struct ct_val *v;
-	struct svc *s;
-	struct be *b;
+	struct service *s;
+	struct backend *b;
 	int rc;
 
 	if (!flow)
 		return DROP_HELPER_FAILED;
 	v = &flow->val;
-	v->svc = e->svc;
-	s = bpf_map_lookup_elem(&svc, &v->svc);
+	v->service_index = e->service_index;
+	s = bpf_map_lookup_elem(&svc, &v->service_index);
 	if (!s)
 		return DROP_PORT_NO_BACKEND;
-	v->be = mesh_pick(s, e->port_flags, k);
-	b = table_lookup(backends, &v->be);
+	v->backend_id = mesh_pick(s, e->port_flags, k);
+	b = table_lookup(backends, &v->backend_id);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
 	v->node = b->node;
@@ -117,7 +117,7 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 	rc = entry_claim(flow, b, e, claim_of(p));
 	if (rc)
 		return rc;
-	count_flow(v->svc, 0);
+	count_flow(v->service_index, 0);
 	return ct_add(flow);
 }
 
@@ -166,7 +166,7 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 {
 	struct ct_val *v;
 	struct ct_key k;
-	struct be *b;
+	struct backend *b;
 	int rc, use;
 	__u32 id;
 
@@ -191,19 +191,19 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	}
 	if (!v)
 		return DROP_CT_FULL;
-	id = v->be;
+	id = v->backend_id;
 	b = table_lookup(backends, &id);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
-	hop_of_be(h, b);
+	hop_of_backend(h, b);
 	rc = p->err ? 0 : entry_learn(skb, &k, v, e);
 	if (rc)
 		return rc;
 	note_ack(skb, p, v);
-	x->saddr = v->caddr;
-	x->sport = v->cport;
-	x->daddr = v->xaddr;
-	x->dport = v->xport;
+	x->saddr = v->new_client_addr;
+	x->sport = v->new_client_port;
+	x->daddr = v->new_server_addr;
+	x->dport = v->new_server_port;
 	ct_update(&k, v, p, 0);
 	return 0;
 }
@@ -234,7 +234,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc == PASS_ON)
 		return PASS_ON;
 	if (rc == DROP_PORT_NO_BACKEND)
-		count_flow(e->svc, 1);
+		count_flow(e->service_index, 1);
 	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {
 		if (e->flags & ENTRY_IPV6) {
 			mark_for_ipv6(skb, MARK_TO_CLIENT6, p->dport, p->sport);
@@ -247,7 +247,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	}
 	if (rc)
 		DROP(rc);
-	count_svc(skb, e->svc);
+	count_svc(skb, e->service_index);
 	probe_nodes(skb, p, h.node);
 	if (h.node) /* clients outside get no ICMP error: their packet is delivered whole */
 		tunnel_limit(skb, p, h.node, 0);
@@ -293,10 +293,10 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	__u32 flags, limit, growth, spare;
 	int rc;
 
-	x.saddr = v->xaddr;
-	x.sport = v->xport;
-	x.daddr = v->caddr;
-	x.dport = v->cport;
+	x.saddr = v->new_server_addr;
+	x.sport = v->new_server_port;
+	x.daddr = v->new_client_addr;
+	x.dport = v->new_client_port;
 	flags = v->flags;
 	client.ifindex = v->ifindex;
 	__builtin_memcpy(client.mac, v->mac, 6);
@@ -342,8 +342,8 @@ static __noinline int mesh_return(struct __sk_buff *skb, struct pkt *p, const st
 
 	x.saddr = p->src;
 	x.sport = p->sport;
-	x.daddr = v->caddr;
-	x.dport = v->cport;
+	x.daddr = v->new_client_addr;
+	x.dport = v->new_client_port;
 	entry_node = v->node;
 	limit = tunnel_limit(skb, p, entry_node, 1);
 	/* A task cannot make its IPv6 packets shorter than ANY_DEVICE. */
@@ -377,21 +377,21 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p, _
 	rev.dir = CT_BACK_REV;
 	rev.dst = client_for(rev.src, rev.sport, rev.proto, k->src);
 	if (rev.dst != k->src) {
-		v->flags |= CT_CLIENT_RW;
+		v->flags |= CT_CLIENT_REWRITTEN;
 		rev.dport = substitute_port(k->src, k->sport, 0);
 	}
-	v->svc = index;
+	v->service_index = index;
 	v->node = k->node;
-	v->caddr = k->src;
-	v->cport = k->sport;
+	v->new_client_addr = k->src;
+	v->new_client_port = k->sport;
 	ct_start(v, k->proto);
 	rc = ct_claim_client(&rev, v, claim_of(p));
 	if (rc)
 		return rc;
-	v->xaddr = k->dst;
-	v->xport = k->dport;
-	v->caddr = rev.dst;
-	v->cport = rev.dport;
+	v->new_server_addr = k->dst;
+	v->new_server_port = k->dport;
+	v->new_client_addr = rev.dst;
+	v->new_client_port = rev.dport;
 	return ct_add(flow);
 }
 
@@ -406,7 +406,7 @@ CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, s
 		return DROP_HELPER_FAILED;
 	ct_key_of(&k, p, VNI_HOST, entry_node, CT_BACK_FWD);
 	v = ct_find(&k);
-	if (!v || !ct_goes_on(&k, v, p)) {
+	if (!v || !ct_is_same_connection(&k, v, p)) {
 		if (p->err)
 			return DROP_ICMP_BAD_INNER;
 		if (v)
@@ -418,10 +418,10 @@ CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, s
 	}
 	if (!v)
 		return DROP_CT_FULL;
-	x->saddr = v->caddr;
-	x->sport = v->cport;
-	x->daddr = v->xaddr;
-	x->dport = v->xport;
+	x->saddr = v->new_client_addr;
+	x->sport = v->new_client_port;
+	x->daddr = v->new_server_addr;
+	x->dport = v->new_server_port;
 	ct_update(&k, v, p, 0);
 	return 0;
 }

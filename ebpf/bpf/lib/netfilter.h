@@ -26,7 +26,7 @@ static __always_inline int is_filtered(__u32 family)
 /* True if a packet takes the path of the flow with its tuple, since it begins no later connection. */
 static __always_inline int stays_with_flow(const struct ct_val *v, __u8 proto, __u8 tcp)
 {
-	return (proto == IPPROTO_TCP && !(tcp & TCP_SYN)) || !ct_dead(v);
+	return (proto == IPPROTO_TCP && !(tcp & TCP_SYN)) || !ct_has_ended(v);
 }
 
 /* Marks both entries of a flow that began on the fast path, so that its replies pass netfilter, too. */

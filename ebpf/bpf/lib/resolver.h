@@ -39,9 +39,9 @@ CHECKED_ONCE int asks_on_link(const struct iface *ifc, const struct pkt *p)
 }
 
 /* True if the attachment may have one more waiting query, which is then counted. */
-static __noinline int may_ask(__u32 lidx)
+static __noinline int may_ask(__u32 endpoint_index)
 {
-	struct asked *a = asked_by(lidx);
+	struct asked *a = asked_by(endpoint_index);
 
 	/* Signed, because answers on two CPUs may both subtract the last query. */
 	if (!a || (int)a->waiting >= MAX_WAITING)
@@ -50,9 +50,9 @@ static __noinline int may_ask(__u32 lidx)
 	return 1;
 }
 
-static __noinline int note_answer(__u32 lidx)
+static __noinline int note_answer(__u32 endpoint_index)
 {
-	struct asked *a = asked_by(lidx);
+	struct asked *a = asked_by(endpoint_index);
 
 	if (a && (int)a->waiting > 0)
 		__sync_fetch_and_add(&a->waiting, -1);
@@ -63,14 +63,14 @@ static __noinline int note_answer(__u32 lidx)
 static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
 	struct conf *c = the_conf();
-	__u32 client = SWN_DNS_CLIENTS + ifc->lidx;
+	__u32 client = SWN_DNS_CLIENTS + ifc->endpoint_index;
 	int rc;
 
 	if (!is_dns(p, p->dport))
 		DROP(DROP_RESOLVER_ONLY);
-	if (!c || !c->resolver_if || !ifc->lidx || ifc->lidx >= SWN_MAX_DNS_CLIENTS)
+	if (!c || !c->resolver_if || !ifc->endpoint_index || ifc->endpoint_index >= SWN_MAX_DNS_CLIENTS)
 		DROP(DROP_NO_IFACE);
-	if (p->proto == IPPROTO_UDP && !may_ask(ifc->lidx))
+	if (p->proto == IPPROTO_UDP && !may_ask(ifc->endpoint_index))
 		DROP(DROP_ASKER_FLOOD);
 	if (p->odst != bpf_htonl(SWN_RESOLVER)) {
 		client += SWN_DNS_ON_LINK;
@@ -88,14 +88,14 @@ static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *if
 static __noinline int answer_dns_client(struct __sk_buff *skb, struct pkt *p)
 {
 	__u32 client = bpf_ntohl(p->odst) - SWN_DNS_CLIENTS;
-	__u32 lidx = client & ~SWN_DNS_ON_LINK;
+	__u32 endpoint_index = client & ~SWN_DNS_ON_LINK;
 	struct dns_client *a;
 	struct hop h = {};
 	int rc;
 
 	if (p->osrc != bpf_htonl(SWN_RESOLVER) || !is_dns(p, p->sport))
 		DROP(DROP_RESOLVER_ONLY);
-	a = table_lookup(askers, &lidx);
+	a = table_lookup(askers, &endpoint_index);
 	if (!a)
 		DROP(DROP_ASKER_GONE);
 	if (client & SWN_DNS_ON_LINK) {
@@ -108,7 +108,7 @@ static __noinline int answer_dns_client(struct __sk_buff *skb, struct pkt *p)
 			DROP(rc);
 	}
 	if (p->proto == IPPROTO_UDP)
-		note_answer(lidx);
+		note_answer(endpoint_index);
 	h.ifindex = a->ifindex;
 	__builtin_memcpy(h.mac, a->mac, 6);
 	rc = set_flow_addr(skb, p, IP_DADDR, a->addr);

@@ -14,13 +14,13 @@
 #include "lib/ipv6/icmp6.h"
 #include "lib/policy/enforce.h"
 
-/* Marks an attachment: from now on, packets to `lidx` need a look-up of VIP_REV. */
-static __always_inline void mark_vip_flows(__u32 lidx)
+/* Marks an attachment: from now on, packets to `endpoint_index` need a look-up of VIP_REV. */
+static __always_inline void mark_vip_flows(__u32 endpoint_index)
 {
-	__u32 *f = bpf_map_lookup_elem(&lflags, &lidx);
+	__u32 *f = bpf_map_lookup_elem(&lflags, &endpoint_index);
 
-	if (f && !(*f & LFLAG_VIP_FLOWS))
-		*f |= LFLAG_VIP_FLOWS;
+	if (f && !(*f & ENDPOINT_HAS_VIP_FLOWS))
+		*f |= ENDPOINT_HAS_VIP_FLOWS;
 }
 
 /*
@@ -43,29 +43,29 @@ static __noinline int vip_claim_hairpin(const struct ct_key *k, struct ct_val *v
 /* Chooses a backend and creates both entries of the flow; returns 0 or a drop reason. */
 CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pkt *p)
 {
-	struct svc *s = bpf_map_lookup_elem(&svc, &index);
+	struct service *s = bpf_map_lookup_elem(&svc, &index);
 	struct ct_flow *flow = k ? ct_new_flow(k) : 0;
 	struct ct_val *v;
-	struct be *b;
+	struct backend *b;
 	int rc;
 
 	if (!s || !flow || !p)
 		return DROP_VIP_NO_BACKEND;
 	v = &flow->val;
-	v->be = vip_pick(s, flow_hash(k));
-	b = table_lookup(backends, &v->be);
+	v->backend_id = vip_pick(s, flow_hash(k));
+	b = table_lookup(backends, &v->backend_id);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
-	v->svc = index;
-	v->xaddr = b->addr;
+	v->service_index = index;
+	v->new_server_addr = b->addr;
 	ct_start(v, k->proto);
 	if (b->addr == k->src) {
 		rc = vip_claim_hairpin(k, v);
 	} else {
 		ct_pair(k, v, &flow->other);
-		v->xaddr = k->dst;
+		v->new_server_addr = k->dst;
 		rc = ct_claim(&flow->other, v, claim_of(p) | CLAIM_CLOSED); /* a VIP flow cannot get another client port */
-		v->xaddr = flow->other.src;
+		v->new_server_addr = flow->other.src;
 	}
 	if (rc)
 		return rc;
@@ -78,7 +78,7 @@ static __noinline int vip_flow(struct pkt *p, __u32 vni, __u32 index, struct xla
 {
 	struct ct_val *v;
 	struct ct_key k;
-	struct be *b;
+	struct backend *b;
 	int rc, use;
 	__u32 id;
 
@@ -99,13 +99,13 @@ static __noinline int vip_flow(struct pkt *p, __u32 vni, __u32 index, struct xla
 	}
 	if (!v)
 		return DROP_CT_FULL;
-	id = v->be;
+	id = v->backend_id;
 	b = table_lookup(backends, &id);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
-	hop_of_be(h, b);
+	hop_of_backend(h, b);
 	x->saddr = v->flags & CT_HAIRPIN ? k.dst : k.src;
-	x->daddr = v->xaddr;
+	x->daddr = v->new_server_addr;
 	x->sport = k.sport;
 	x->dport = k.dport;
 	ct_update(&k, v, p, v->flags & CT_HAIRPIN_BACK);
@@ -116,7 +116,7 @@ static __noinline int vip_flow(struct pkt *p, __u32 vni, __u32 index, struct xla
 static __always_inline int enforce_from_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
 					const struct hop *h, __be32 dst, const struct ep *remote)
 {
-	struct ends e = { .from = ifc->lidx, .to = h->lidx, .dst = dst };
+	struct ends e = { .from = ifc->endpoint_index, .to = h->endpoint_index, .dst = dst };
 
 	return dst == ifc->addr ? 0 : enforce(skb, p, &e, ifc->vni, h->has_policy, remote);
 }
@@ -155,7 +155,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	rc = enforce_to_backend(skb, ifc, p, &h, x.daddr);
 	if (rc)
 		return reject(skb, ifc, p, rc);
-	mark_vip_flows(ifc->lidx);
+	mark_vip_flows(ifc->endpoint_index);
 	count_svc(skb, index);
 	probe_nodes(skb, p, h.node);
 	rc = apply_on_overlay(skb, p, &x);
@@ -178,11 +178,11 @@ static __noinline __be32 vip_of_reply(struct pkt *p, __u32 vni)
 	if (!v)
 		return 0;
 	/* A closed flow gives its ports to a new connection that calls the backend's own address. */
-	if (!p->err && p->tcp & TCP_SYN && ct_closing(v)) {
+	if (!p->err && p->tcp & TCP_SYN && ct_is_closed(v)) {
 		ct_forget(&k, v);
 		return 0;
 	}
-	vip = v->xaddr;
+	vip = v->new_server_addr;
 	ct_update(&k, v, p, 1);
 	return vip;
 }
@@ -199,14 +199,14 @@ static __always_inline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u
 /* Sends a packet to an overlay address of this or another node (paths `local` and `remote`). */
 static __always_inline int to_overlay(struct __sk_buff *skb, struct pkt *p, const struct hop *h)
 {
-	__u32 lidx = h->lidx;
+	__u32 endpoint_index = h->endpoint_index;
 	__u32 *flags;
 	int rc;
 
 	if (h->node)
 		return to_node(skb, h->node, h->vni);
-	flags = bpf_map_lookup_elem(&lflags, &lidx);
-	if (flags && *flags & LFLAG_VIP_FLOWS) {
+	flags = bpf_map_lookup_elem(&lflags, &endpoint_index);
+	if (flags && *flags & ENDPOINT_HAS_VIP_FLOWS) {
 		rc = vip_reverse(skb, p, h->vni);
 		if (rc)
 			DROP(rc);

@@ -98,7 +98,7 @@ CHECKED_ONCE int forget_if_ended(const struct pkt *p)
 		return 0;
 	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 	v = ct_find(&k);
-	return v && !p->err && ct_dead(v) && !is_client6_alias(p->dst) ? ct_forget(&k, v) : 0;
+	return v && !p->err && ct_has_ended(v) && !is_client6_alias(p->dst) ? ct_forget(&k, v) : 0;
 }
 
 /*
@@ -124,7 +124,7 @@ static __always_inline int gw_route(struct __sk_buff *skb, const struct iface *i
 			return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) : mesh_return(skb, p, &k, v);
 		}
 	}
-	rc = enforce_egress(skb, ifc->lidx, p, 0);
+	rc = enforce_egress(skb, ifc->endpoint_index, p, 0);
 	if (rc) /* a reset would end a client's connection whose flow was only evicted */
 		return reject(skb, ifc, p, is_served(ifc, p) ? FLOW_UNKNOWN : rc);
 	/* The stack reassembles fragments that belong to no published port. */

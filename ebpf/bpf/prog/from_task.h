@@ -30,7 +30,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 	h.vni = ifc->vni;
 	h.node = ep->kind == EP_REMOTE ? ep->node : 0;
 	h.ifindex = ep->ifindex;
-	h.lidx = ep->lidx;
+	h.endpoint_index = ep->endpoint_index;
 	h.has_policy = ep->has_policy;
 	__builtin_memcpy(h.mac, ep->mac, 6);
 	if (would_leak(ifc, h.node))
@@ -53,7 +53,7 @@ static __always_inline int route_task(struct __sk_buff *skb, const struct iface 
 
 	if (ep && ep->addr != k.addr)
 		DROP(DROP_NO_ENDPOINT);
-	return ep && ep->kind == EP_VIP ? vip_forward(skb, ifc, p, ep->svc) : to_endpoint(skb, ifc, p, ep);
+	return ep && ep->kind == EP_VIP ? vip_forward(skb, ifc, p, ep->service_index) : to_endpoint(skb, ifc, p, ep);
 }
 
 static __always_inline void count_from_task(struct __sk_buff *skb, const struct iface *ifc, const struct pkt *p)

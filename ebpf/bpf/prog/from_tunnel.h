@@ -33,7 +33,7 @@ static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u3
 static __noinline int net_to_task(struct __sk_buff *skb, struct pkt *p, const struct hop *h, const struct ep *sender,
 				  __u32 from)
 {
-	struct ends e = { .to = h->lidx };
+	struct ends e = { .to = h->endpoint_index };
 	int denied;
 
 	p->random = sample_random();
@@ -72,7 +72,7 @@ static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u
 		DROP(DROP_VTEP_DST);
 	h.vni = vni;
 	h.ifindex = ep->ifindex;
-	h.lidx = ep->lidx;
+	h.endpoint_index = ep->endpoint_index;
 	__builtin_memcpy(h.mac, ep->mac, 6);
 	return net_to_task(skb, p, &h, sender, from);
 }
@@ -125,7 +125,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 		DROP(DROP_BANNED);
 	h.ifindex = t->ifindex;
 	__builtin_memcpy(h.mac, t->mac, 6);
-	rc = back_flow(p, from, t->svc, &x);
+	rc = back_flow(p, from, t->service_index, &x);
 	if (!rc)
 		rc = apply(skb, p, &x);
 	if (rc)

@@ -33,7 +33,7 @@ struct sock_dst {
 	__be16 port;
 	__u8 proto;
 	__u8 pad;
-	__u32 svc;
+	__u32 service_index;
 };
 
 /*
@@ -89,8 +89,8 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 {
 	struct ep_key k = { .addr = d->addr };
 	struct ep *ep;
-	struct svc *s;
-	struct be *b;
+	struct service *s;
+	struct backend *b;
 	__u32 id;
 
 	if (!own)
@@ -99,8 +99,8 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 	ep = table_lookup(eps, &k);
 	if (!ep || ep->kind != EP_VIP || (d->proto == IPPROTO_UDP && sock_has_flow(ctx, own, d)))
 		return 0;
-	d->svc = ep->svc;
-	s = bpf_map_lookup_elem(&svc, &d->svc);
+	d->service_index = ep->service_index;
+	s = bpf_map_lookup_elem(&svc, &d->service_index);
 	if (!s)
 		return 0;
 	id = vip_pick(s, sock_hash(ctx, d->proto));
@@ -108,7 +108,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 	if (!b)
 		return 0;
 	if (d->proto == IPPROTO_TCP) /* this hook runs for every datagram */
-		count_flow(d->svc, 0);
+		count_flow(d->service_index, 0);
 	d->addr = b->addr;
 	return 1;
 }
@@ -155,7 +155,7 @@ static __noinline int sock_host(struct sock_dst *d)
 	port = published_port(addr, d->port, d->proto);
 	if (!port || !(is_own || port->flags & PORT_FLOATING))
 		return 0;
-	d->svc = port->svc;
+	d->service_index = port->service_index;
 	d->addr = bpf_htonl(SWN_MESH_SELF);
 	return 1;
 }
@@ -167,10 +167,10 @@ static __always_inline void sock_remember(struct bpf_sock_addr *ctx, const struc
 	struct sock_key k = { .cookie = bpf_get_socket_cookie(ctx), .addr = to->addr,
 			      .port = to->port, .proto = to->proto, .pad = 0 };
 	struct sock_val v = { .addr = asked->addr, .port = asked->port, .pad = 0,
-			      .svc = to->svc };
+			      .service_index = to->service_index };
 	struct sock_val *old = table_lookup(sock_rev, &k);
 
-	if (old && old->addr == v.addr && old->port == v.port && old->svc == v.svc)
+	if (old && old->addr == v.addr && old->port == v.port && old->service_index == v.service_index)
 		return;
 	table_update(sock_rev, &k, &v, BPF_ANY);
 }
@@ -217,12 +217,12 @@ static __noinline int sock_reverse(struct bpf_sock_addr *ctx, struct sock_dst *d
 	struct sock_key k = { .cookie = bpf_get_socket_cookie(ctx), .addr = d->addr,
 			      .port = d->port, .proto = d->proto, .pad = 0 };
 	struct sock_val *v = table_lookup(sock_rev, &k);
-	struct svc *s;
+	struct service *s;
 	__u32 index;
 
 	if (!v)
 		return 0;
-	index = v->svc;
+	index = v->service_index;
 	s = bpf_map_lookup_elem(&svc, &index);
 	if (index && (!s || !(s->flags & SVC_USED)))
 		return 0;
@@ -291,7 +291,7 @@ static __noinline int sock_host6(struct bpf_sock_addr *ctx)
 	port = at && to.proto != IPPROTO_SCTP ? published_port(at, to.port, to.proto) : 0;
 	if (!port || !(own || port->flags & PORT_FLOATING))
 		return 0;
-	to.svc = port->svc;
+	to.service_index = port->service_index;
 	__builtin_memcpy(t.ipv6.saddr, &addr, sizeof(addr));
 	__builtin_memcpy(t.ipv6.daddr, &addr, sizeof(addr));
 	t.ipv6.dport = to.port;

@@ -45,7 +45,7 @@ static __noinline int from_published_port(struct __sk_buff *skb, __be32 own, __b
 	}
 	/* After `nft flush ruleset`, the host's stack gets the client's segments until the table is back. */
 	flow = ct_find(&k);
-	if (flow && !ct_dead(flow) && flow->flags & CT_NETFILTER && !skb->ingress_ifindex)
+	if (flow && !ct_has_ended(flow) && flow->flags & CT_NETFILTER && !skb->ingress_ifindex)
 		DROP(DROP_CT_INVALID);
 	return PASS_ON;
 }

@@ -4,14 +4,14 @@ use crate::fixed::MAX_SUBNETS;
 use crate::plain::{Be16, Be32, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
-    "lflag" as u32 { LFLAG_VIP_FLOWS = 1, }
+    "endpoint_flag" as u32 { ENDPOINT_HAS_VIP_FLOWS = 1, }
     "ct_dir" as u8 {
         CT_VIP_FWD = 1, CT_VIP_REV = 2, CT_ENTRY_FWD = 3, CT_ENTRY_REV = 4, CT_BACK_FWD = 5,
         CT_BACK_REV = 6,
     }
     "ct_flag" as u16 {
-        CT_SEEN_REPLY = 1, CT_FIN_A = 2, CT_FIN_B = 4, CT_RST = 8, CT_HAIRPIN = 16,
-        CT_CLIENT_RW = 32, CT_LOCAL_ENTRY = 64, CT_TO_HOST = 128, CT_TO_TASK = 256,
+        CT_SEEN_REPLY = 1, CT_CLIENT_FIN = 2, CT_SERVER_FIN = 4, CT_RST = 8, CT_HAIRPIN = 16,
+        CT_CLIENT_REWRITTEN = 32, CT_LOCAL_ENTRY = 64, CT_TO_HOST = 128, CT_TO_TASK = 256,
         CT_HAIRPIN_BACK = 512, CT_SAME_HOP = 1024,
     }
     "ct_path" as u16 { CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, CT_HAS_ACK = 8192, }
@@ -48,17 +48,17 @@ abi_structs! {
     /// Value of map `ct_open`; the meaning of x and c per direction is in `bpf/abi/conntrack.h`.
     CtValue = "ct_val" {
         /// Backend id.
-        be: u32,
+        backend_id: u32,
         /// Service index.
-        svc: u32,
+        service_index: u32,
         /// Address the packet is rewritten to or from.
-        xaddr: Be32,
+        new_server_addr: Be32,
         /// Client address.
-        caddr: Be32,
+        new_client_addr: Be32,
         /// Port the packet is rewritten to or from.
-        xport: Be16,
+        new_server_port: Be16,
         /// Client port.
-        cport: Be16,
+        new_client_port: Be16,
         /// Node index.
         node: u32,
         /// Device towards the client.
@@ -138,7 +138,7 @@ abi_structs! {
         /// Zero.
         pad: u16,
         /// Service index.
-        svc: u32,
+        service_index: u32,
     }
     /// Subnet of one attachment of a sandbox.
     Subnet = "subnet" {

@@ -3,7 +3,7 @@
 use crate::plain::{Be32, Layout, abi_structs};
 
 abi_structs! {
-    /// Value of map `askers`; the key is an lidx.
+    /// Value of map `askers`; the key is an endpoint index.
     DnsClient = "dns_client" {
         /// Host side of the overlay attachment.
         ifindex: u32,

@@ -19,13 +19,13 @@ abi_enums! {
 
 abi_structs! {
     /// Value of map `svc`; the key is the service index.
-    Service = "svc" {
+    Service = "service" {
         /// VIP slots, see [`super::SlotRange`].
-        sel: u64,
+        vip_slots: u64,
         /// Slots of the mesh, see [`super::SlotRange`].
-        mg: u64,
-        /// Maglev table of this node's own backends, see [`super::SlotRange`].
-        mgl: u64,
+        mesh_slots: u64,
+        /// Slots of the backends on this node or in its zone, see [`super::SlotRange`].
+        near_slots: u64,
         /// Network of the VIP.
         vni: u32,
         /// The VIP, zero if the service has none.
@@ -36,7 +36,7 @@ abi_structs! {
         pad: [u32; 7],
     }
     /// Value of map `backends`; the key is a backend id, never reused.
-    Backend = "be" {
+    Backend = "backend" {
         /// Network; 0 for `BE_MESH`.
         vni: u32,
         /// Overlay address, or gateway address for `BE_MESH`.
@@ -54,7 +54,7 @@ abi_structs! {
         /// Generation that wrote the entry.
         generation: u32,
         /// Index of the endpoint (local).
-        lidx: u32,
+        endpoint_index: u32,
         /// 1 if the endpoint limits its callers (remote).
         has_policy: u32,
     }
@@ -72,7 +72,7 @@ abi_structs! {
     /// Value of map `ports`.
     Port = "port" {
         /// Service index.
-        svc: u32,
+        service_index: u32,
         /// Port inside the task.
         target_port: Be16,
         /// `PORT_*`.
@@ -110,14 +110,14 @@ abi_structs! {
         /// because the task would look for it in its overlay.
         net: [Net; MAX_SUBNETS],
         /// Index of the task's service in the mesh.
-        svc: u32,
+        service_index: u32,
     }
     /// Key of map `allow_src` (longest prefix match).
     AllowKey = "allow_key" {
         /// 32 (the service) + prefix length of the address.
         prefixlen: u32,
         /// Service index.
-        svc: u32,
+        service_index: u32,
         /// Client network.
         addr: Be32,
     }

@@ -64,7 +64,7 @@ abi_structs! {
         /// `IFACE_*`.
         flags: u16,
         /// Index for `lflags`.
-        lidx: u32,
+        endpoint_index: u32,
         /// Next attachment of the same network on this node, in a ring; 0 if there is no other.
         next: u32,
     }
@@ -84,13 +84,13 @@ abi_structs! {
         /// Zero.
         flags: u16,
         /// Index for `lflags` (local).
-        lidx: u32,
+        endpoint_index: u32,
         /// Node index; 0 is this node.
         node: u32,
         /// Host side device (local).
         ifindex: u32,
         /// Service index (VIP).
-        svc: u32,
+        service_index: u32,
         /// Equal to the key's address.
         addr: Be32,
         /// MAC of the task side (local).

@@ -28,7 +28,7 @@ abi_structs! {
         /// Network; 0 for a gateway.
         vni: u32,
     }
-    /// Value of map `ep_policies`: an endpoint of this node; the key is its lidx.
+    /// Value of map `ep_policies`: an endpoint of this node; the key is its endpoint index.
     EpPolicy = "ep_policy" {
         /// Identity of the endpoint.
         identity: Identity,
@@ -104,7 +104,7 @@ abi_structs! {
         /// 1 for IPv6.
         is_ipv6: u8,
         /// Own endpoint.
-        lidx: u16,
+        endpoint_index: u16,
     }
     /// Value of map `policy_ct`.
     PolicyCtValue = "policy_ct" {

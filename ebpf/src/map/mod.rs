@@ -5,7 +5,7 @@
 //! [`crate::memory::MemoryMaps`] for unit tests, which can fail on demand.
 //!
 //! Write order of a service (adding): `eps`, `backends` → [`Maps::write_slots`] into a free range →
-//! [`Maps::store_sel`] / [`Maps::store_mg`] → `ports`; removal in the reverse order.
+//! [`Maps::store_vip_slots`] / [`Maps::store_mesh_slots`] → `ports`; removal in the reverse order.
 
 mod specs;
 
@@ -253,24 +253,24 @@ impl Maps {
     ///
     /// # Errors
     /// `OutOfRange` beyond the map's size.
-    pub fn store_sel(&self, svc: u32, range: SlotRange) -> Result<(), MapError> {
-        self.0.store_word(MapId::Svc, svc, 0, range.pack())
+    pub fn store_vip_slots(&self, service_index: u32, range: SlotRange) -> Result<(), MapError> {
+        self.0.store_word(MapId::Svc, service_index, 0, range.pack())
     }
 
     /// Switches a service's mesh table to a slot range: one atomic release store.
     ///
     /// # Errors
     /// `OutOfRange` beyond the map's size.
-    pub fn store_mg(&self, svc: u32, range: SlotRange) -> Result<(), MapError> {
-        self.0.store_word(MapId::Svc, svc, 8, range.pack())
+    pub fn store_mesh_slots(&self, service_index: u32, range: SlotRange) -> Result<(), MapError> {
+        self.0.store_word(MapId::Svc, service_index, 8, range.pack())
     }
 
     /// Switches a service's table of local backends: one atomic release store.
     ///
     /// # Errors
     /// `OutOfRange` beyond the map's size.
-    pub fn store_mgl(&self, svc: u32, range: SlotRange) -> Result<(), MapError> {
-        self.0.store_word(MapId::Svc, svc, 16, range.pack())
+    pub fn store_near_slots(&self, service_index: u32, range: SlotRange) -> Result<(), MapError> {
+        self.0.store_word(MapId::Svc, service_index, 16, range.pack())
     }
 
     /// Stores a counter that the programs change at the same time: one atomic store.
@@ -309,12 +309,14 @@ impl Maps {
     ///
     /// # Errors
     /// `Kernel` if the map cannot be read.
-    pub fn svc_stat(&self, svc: u32) -> Result<SvcStat, MapError> {
-        Ok(self.per_cpu::<SvcStats>(&svc)?.iter().fold(SvcStat::default(), |a, b| SvcStat {
-            packets: a.packets + b.packets,
-            bytes: a.bytes + b.bytes,
-            flows: a.flows + b.flows,
-            refused: a.refused + b.refused,
+    pub fn svc_stat(&self, service_index: u32) -> Result<SvcStat, MapError> {
+        Ok(self.per_cpu::<SvcStats>(&service_index)?.iter().fold(SvcStat::default(), |a, b| {
+            SvcStat {
+                packets: a.packets + b.packets,
+                bytes: a.bytes + b.bytes,
+                flows: a.flows + b.flows,
+                refused: a.refused + b.refused,
+            }
         }))
     }
 }

@@ -196,11 +196,11 @@ maps! {
     SockRev = "sock_rev" LruHash (0) 131_072 from 4_096 WhenFilled, SockKey => SockValue;
     /// Published addresses of connections with recent long replies through netfilter.
     Origins = "origins" LruHash (0) 16_384 from 2_048 WhenFilled, OriginKey => Origin;
-    /// Overlay attachments by lidx, for answers of the resolver.
+    /// Overlay attachments by endpoint index, for answers of the resolver.
     DnsClients = "askers" Hash (NO_PREALLOC) 8_192 from 2_048 BeforeWrite, u32 => DnsClient;
     /// Sandboxes by network namespace cookie.
     Netns = "netns" Hash (NO_PREALLOC) 16_384 from 1_024 BeforeWrite, u64 => NetnsValue;
-    /// Flags (`LFLAG_*`) of overlay attachments, by lidx.
+    /// Flags (`ENDPOINT_HAS_VIP_FLOWS`) of overlay attachments, by endpoint index.
     Lflags = "lflags" Array (MMAPABLE) 8_192, u32 => u32;
     /// Clients allowed to use a port with an allow list.
     AllowSrc = "allow_src" LpmTrie (NO_PREALLOC) 131_072, AllowKey => u32;
@@ -232,9 +232,9 @@ maps! {
     TrafficMap = "traffic" LruHash (0) 16_384 from 2_048 WhenFilled, TrafficKey => Traffic;
     /// Use of the rate limits in this second.
     BudgetMap = "budget" PercpuArray (0) 1, u32 => Budget;
-    /// Queries that wait for the resolver, by lidx.
+    /// Queries that wait for the resolver, by endpoint index.
     AskedMap = "asked" Array (0) 8_192, u32 => Asked;
-    /// Identities and policies of this node's endpoints, by lidx.
+    /// Identities and policies of this node's endpoints, by endpoint index.
     EpPolicies = "ep_policies" Array (0) 8_192, u32 => EpPolicy;
     /// Outside addresses that services have looked up, with their names.
     ResolvedMap = "resolved" Hash (NO_PREALLOC) 65_536 from 256 BeforeWrite, ResolvedKey => Resolved;

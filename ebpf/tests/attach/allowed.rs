@@ -16,12 +16,12 @@ fn allow(host: &Host, clients: &[([u8; 4], u32)]) {
     let maps = host.maps();
     for proto in [6, 17] {
         let key = PortKey { port: Be16::new(30000), proto, ..PortKey::default() };
-        let port = Port { svc: 2, target_port: Be16::new(80), flags: PORT_ALLOWLIST };
+        let port = Port { service_index: 2, target_port: Be16::new(80), flags: PORT_ALLOWLIST };
         maps.set::<Ports>(&key, &port).unwrap();
     }
     for (addr, bits) in clients {
         let addr = Be32::new(Ipv4Addr::from(*addr));
-        let key = AllowKey { prefixlen: 32 + bits, svc: 2, addr };
+        let key = AllowKey { prefixlen: 32 + bits, service_index: 2, addr };
         maps.set::<AllowSrc>(&key, &1).unwrap();
     }
 }

@@ -50,7 +50,7 @@ pub(crate) struct Task {
     pub(crate) name: &'static str,
     pub(crate) overlay: Ipv4Addr,
     pub(crate) gateway: Ipv4Addr,
-    pub(crate) lidx: u32,
+    pub(crate) endpoint_index: u32,
 }
 
 pub(crate) const TASKS: [Task; 4] = [
@@ -63,8 +63,14 @@ const HOST_MAC: [u8; 6] = [0x02, 0x73, 0x77, 0x6e, 0x00, 0x02];
 pub(crate) const NODES: [Ipv4Addr; 2] =
     [Ipv4Addr::new(10, 20, 20, 100), Ipv4Addr::new(10, 20, 20, 110)];
 
-const fn task(host: usize, name: &'static str, overlay: u8, gateway: u8, lidx: u32) -> Task {
-    task_on(OVERLAY, host, name, overlay, gateway, lidx)
+const fn task(
+    host: usize,
+    name: &'static str,
+    overlay: u8,
+    gateway: u8,
+    endpoint_index: u32,
+) -> Task {
+    task_on(OVERLAY, host, name, overlay, gateway, endpoint_index)
 }
 
 pub(crate) const fn task_on(
@@ -73,10 +79,10 @@ pub(crate) const fn task_on(
     name: &'static str,
     overlay: u8,
     gateway: u8,
-    lidx: u32,
+    endpoint_index: u32,
 ) -> Task {
     let overlay = Ipv4Addr::new(10, 0, 1, overlay);
-    Task { vni, host, name, overlay, gateway: Ipv4Addr::new(172, 31, 0, gateway), lidx }
+    Task { vni, host, name, overlay, gateway: Ipv4Addr::new(172, 31, 0, gateway), endpoint_index }
 }
 
 fn mac(bytes: [u8; 6]) -> String {
@@ -323,7 +329,7 @@ impl Lab {
             mask: Be32::mask(24),
             mac: task_mac(task.overlay),
             flags: 0,
-            lidx: task.lidx,
+            endpoint_index: task.endpoint_index,
             next: 0,
         };
         own.set::<Ifaces>(&swo, &iface).unwrap();
@@ -333,7 +339,7 @@ impl Lab {
             mask: Be32::mask(32),
             mac: task_mac(task.gateway),
             flags: IFACE_GW,
-            lidx: task.lidx + 1,
+            endpoint_index: task.endpoint_index + 1,
             next: 0,
         };
         own.set::<Ifaces>(&swg, &gateway).unwrap();
@@ -355,8 +361,8 @@ impl Lab {
             let maps = host.maps();
             maps.write_slots(100, &slots(100)).unwrap();
             maps.write_slots(200, &slots(200)).unwrap();
-            maps.store_sel(1, SlotRange { base: 100, count, tag: 0 }).unwrap();
-            maps.store_mg(2, SlotRange { base: 200, count, tag: 0 }).unwrap();
+            maps.store_vip_slots(1, SlotRange { base: 100, count, tag: 0 }).unwrap();
+            maps.store_mesh_slots(2, SlotRange { base: 200, count, tag: 0 }).unwrap();
         }
     }
 
@@ -487,14 +493,15 @@ pub(crate) fn fill_node(host: &Host, index: usize, addr: Ipv4Addr) {
         maps.set::<Vnis>(&vni, &VniValue::default()).unwrap();
     }
     let vip = Be32::new(Ipv4Addr::new(10, 0, 1, 2));
-    let ep = Ep { kind: EP_VIP, svc: 1, addr: vip, ..Ep::default() };
+    let ep = Ep { kind: EP_VIP, service_index: 1, addr: vip, ..Ep::default() };
     maps.set::<Eps>(&EpKey { vni: OVERLAY, addr: vip }, &ep).unwrap();
-    for svc in [1, 2] {
-        maps.set::<Svc>(&svc, &Service { flags: SVC_USED, ..Service::default() }).unwrap();
+    for service_index in [1, 2] {
+        maps.set::<Svc>(&service_index, &Service { flags: SVC_USED, ..Service::default() })
+            .unwrap();
     }
     for proto in [6, 17] {
         let key = PortKey { port: Be16::new(30000), proto, ..PortKey::default() };
-        let port = Port { svc: 2, target_port: Be16::new(80), flags: 0 };
+        let port = Port { service_index: 2, target_port: Be16::new(80), flags: 0 };
         maps.set::<Ports>(&key, &port).unwrap();
     }
 }
@@ -507,7 +514,7 @@ fn place(maps: &Maps, task: &Task, here: bool, swo: u32, swg: u32) {
         kind: if here { EP_LOCAL } else { EP_REMOTE },
         node,
         ifindex: local(swo),
-        lidx: local(task.lidx),
+        endpoint_index: local(task.endpoint_index),
         addr,
         mac: task_mac(task.overlay),
         ..Ep::default()
@@ -518,7 +525,7 @@ fn place(maps: &Maps, task: &Task, here: bool, swo: u32, swg: u32) {
         addr,
         node,
         ifindex: ep.ifindex,
-        lidx: ep.lidx,
+        endpoint_index: ep.endpoint_index,
         has_policy: 0,
         mac: ep.mac,
         state: BE_ACTIVE,

@@ -267,7 +267,7 @@ fn sockets_are_balanced_without_touching_packets_and_others_are_left_alone() {
     }
     // a connected socket leaves nothing behind
     let reverse = maps.entries::<SockRev>().unwrap();
-    assert!(reverse.values().all(|v| v.port != Be16::new(80) || v.svc == 1));
+    assert!(reverse.values().all(|v| v.port != Be16::new(80) || v.service_index == 1));
     assert!(lab.tcp("c", "127.0.0.1:30000", 10).is_err(), "another namespace is not ours");
     resolver::has_dockers_address(&lab);
     lab.hosts[0].run(|plane| plane.as_ref().expect("loaded").detach_cgroup().unwrap());

@@ -34,13 +34,14 @@ pub(crate) fn prepare(lab: &Lab) {
     maps.set::<Conf>(&0, &conf).unwrap();
     for task in TASKS.iter().filter(|task| task.host == 0) {
         must(&format!("ip -n {} route add 169.254.77.53/32 dev eth0", lab.ns(task.name)));
-        for (device, addr, lidx) in
-            [("swo", task.overlay, task.lidx), ("swg", task.gateway, task.lidx + 1)]
-        {
+        for (device, addr, endpoint_index) in [
+            ("swo", task.overlay, task.endpoint_index),
+            ("swg", task.gateway, task.endpoint_index + 1),
+        ] {
             let ifindex = lab.hosts[0].ifindex(&format!("{device}-{}", task.name));
             let dns_client =
                 DnsClient { ifindex, addr: Be32::new(addr), mac: task_mac(addr), pad: 0 };
-            maps.set::<DnsClients>(&lidx, &dns_client).unwrap();
+            maps.set::<DnsClients>(&endpoint_index, &dns_client).unwrap();
         }
     }
     lab.serve("dns", RESOLVER_ADDR);
@@ -50,19 +51,19 @@ pub(crate) fn works(lab: &Lab) {
     prepare(lab);
     let on_host = TASKS.iter().filter(|task| task.host == 0);
     for task in on_host.clone() {
-        asks(lab, task.name, task.lidx);
+        asks(lab, task.name, task.endpoint_index);
     }
     assert!(!lab.ping("t1", "169.254.77.53"));
     assert!(lab.udp("h1", RESOLVER_ADDR, 1).is_err(), "nobody else is served");
     for task in on_host {
         // A task without overlays asks by its gateway.
         must(&format!("ip -n {} route del 169.254.77.53/32", lab.ns(task.name)));
-        asks(lab, task.name, task.lidx + 1);
+        asks(lab, task.name, task.endpoint_index + 1);
     }
 }
 
-fn asks(lab: &Lab, name: &str, lidx: u32) {
-    let known = dns_client(lidx).to_string();
+fn asks(lab: &Lab, name: &str, endpoint_index: u32) {
+    let known = dns_client(endpoint_index).to_string();
     // 1400 bytes fill the task's MTU
     for len in [1, 1400] {
         assert_eq!(lab.udp(name, RESOLVER_ADDR, len).unwrap().0, known);
@@ -76,7 +77,7 @@ pub(crate) fn has_dockers_address(lab: &Lab) {
     prepare(lab);
     let cookie = netns::cookie_of_path(&Path::new("/var/run/netns").join(lab.ns("t2"))).unwrap();
     lab.hosts[0].maps().set::<Netns>(&cookie, &NetnsValue::default()).unwrap();
-    let known = dns_client(TASKS[1].lidx).to_string();
+    let known = dns_client(TASKS[1].endpoint_index).to_string();
     for to in [DOCKERS, "[::ffff:127.0.0.11]:53"] {
         assert_eq!(lab.tcp("t2", to, 10).unwrap(), (known.clone(), to.to_owned()));
     }

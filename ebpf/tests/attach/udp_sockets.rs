@@ -141,7 +141,8 @@ fn a_draining_backend_keeps_its_sockets_until_it_ends() {
 fn publish_53(maps: &Maps) {
     for proto in [6, 17] {
         let key = PortKey { port: Be16::new(53), proto, ..PortKey::default() };
-        maps.set::<Ports>(&key, &Port { svc: 2, target_port: Be16::new(80), flags: 0 }).unwrap();
+        maps.set::<Ports>(&key, &Port { service_index: 2, target_port: Be16::new(80), flags: 0 })
+            .unwrap();
     }
 }
 

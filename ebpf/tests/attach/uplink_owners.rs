@@ -70,7 +70,7 @@ fn open_connections_outlive_that_their_port_is_published() {
         let key = PortKey { port: Be16::new(LATE), proto, ..PortKey::default() };
         // Not for everybody, which the host's own are no matter of.
         for flags in [0, PORT_ALLOWLIST] {
-            let port = Port { svc: 2, target_port: Be16::new(80), flags };
+            let port = Port { service_index: 2, target_port: Be16::new(80), flags };
             lab.hosts[0].maps().set::<Ports>(&key, &port).unwrap();
             let mut word = [0; 5];
             client.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -81,7 +81,7 @@ fn open_connections_outlive_that_their_port_is_published() {
             client.read_exact(&mut word).unwrap();
             assert_eq!(&word, b"hello");
         }
-        let port = Port { svc: 2, target_port: Be16::new(80), flags: 0 };
+        let port = Port { service_index: 2, target_port: Be16::new(80), flags: 0 };
         lab.hosts[0].maps().set::<Ports>(&key, &port).unwrap();
     }
     let called = lab.tcp("c", "10.20.20.100:31000", BULK).unwrap();

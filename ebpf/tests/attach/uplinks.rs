@@ -241,6 +241,6 @@ fn clients_come_by_devices_without_ethernet_headers() {
     assert_eq!(lab.udp("c", "10.8.0.1:8080", 9000).unwrap().0, "10.8.0.2");
     assert!(lab.ping("c", "10.8.0.1"));
     // Nobody behind the port: the client is told at once.
-    lab.hosts[0].maps().store_mg(2, SlotRange::default()).unwrap();
+    lab.hosts[0].maps().store_mesh_slots(2, SlotRange::default()).unwrap();
     assert!(lab.tcp("c", "10.8.0.1:30000", 1).unwrap_err().contains("refused"));
 }

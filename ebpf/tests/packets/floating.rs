@@ -28,7 +28,7 @@ fn node(role: u8, ifindex: u32) -> World {
         let entry =
             Floating { addr: Be128::new(whole), role, ifindex, mac: MAC, ..Floating::default() };
         world.maps.set::<FloatingMap>(&addr, &entry).unwrap();
-        let port = Port { svc: MESH_SVC, target_port: 80.into(), flags: PORT_FLOATING };
+        let port = Port { service_index: MESH_SVC, target_port: 80.into(), flags: PORT_FLOATING };
         world
             .maps
             .set::<Ports>(&PortKey { addr, port: 8080.into(), proto: 6, pad: 0 }, &port)

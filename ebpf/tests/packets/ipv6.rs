@@ -213,7 +213,7 @@ fn an_allowed_client_must_come_by_the_device_of_its_route() {
     };
     let syn = request("tcp 4000 > 30000 S");
     add_route(UP, 0);
-    let all_of_ipv4 = AllowKey { prefixlen: 32, svc: MESH_SVC, addr: Be32::ZERO };
+    let all_of_ipv4 = AllowKey { prefixlen: 32, service_index: MESH_SVC, addr: Be32::ZERO };
     world.maps.set::<AllowSrc>(&all_of_ipv4, &1).unwrap();
     assert_eq!(visit(&world, &syn), "pass NOT_ALLOWED");
     world.maps.delete::<AllowSrc>(&all_of_ipv4).unwrap();

@@ -301,7 +301,7 @@ fn an_allow_list_admits_only_its_clients() {
     let world = World::new();
     world.mesh_to(&[51]);
     world.publish(30000, 6, 80, PORT_ALLOWLIST);
-    let key = AllowKey { prefixlen: 32 + 24, svc: MESH_SVC, addr: ip("10.20.20.0") };
+    let key = AllowKey { prefixlen: 32 + 24, service_index: MESH_SVC, addr: ip("10.20.20.0") };
     world.maps.set::<AllowSrc>(&key, &1).unwrap();
     world.check(
         "
@@ -331,7 +331,7 @@ fn local_preference_passes_over_other_nodes() {
     world.publish(30000, 6, 80, PORT_LOCAL_PREF);
     world.maps.write_slots(300, &[51]).unwrap();
     let range = SlotRange { base: 300, count: 1, tag: 0 };
-    world.maps.store_mgl(MESH_SVC, range).unwrap();
+    world.maps.store_near_slots(MESH_SVC, range).unwrap();
     assert!((5000..5032).all(|port| place(port) == "peer"));
 }
 
@@ -445,7 +445,7 @@ fn an_exhausted_range_of_client_ports_is_a_collision() {
     let world = World::with_flows(262_144);
     world.mesh_to(&[51]);
     // Every port the search could try belongs to a living flow of another published port.
-    let value = CtValue { expires: u32::MAX, xport: Be16::new(1), ..CtValue::default() };
+    let value = CtValue { expires: u32::MAX, new_server_port: Be16::new(1), ..CtValue::default() };
     let keys = (0..=u16::MAX).map(|port| CtKey {
         src: ip("172.31.0.4"),
         sport: Be16::new(80),

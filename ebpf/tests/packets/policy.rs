@@ -25,11 +25,11 @@ impl World {
     /// Returns a node whose endpoints have identities, but no policy.
     pub(crate) fn identified() -> Self {
         let world = Self::new();
-        for (lidx, name) in [OF_T, OF_B, OF_TG] {
+        for (endpoint_index, name) in [OF_T, OF_B, OF_TG] {
             world
                 .maps
                 .set::<EpPolicies>(
-                    &lidx,
+                    &endpoint_index,
                     &EpPolicy { identity: identity(name), ..EpPolicy::default() },
                 )
                 .unwrap();
@@ -44,7 +44,7 @@ impl World {
     }
 
     /// Gives an endpoint a policy with rules of peer, protocol and port.
-    pub(crate) fn protect(&self, lidx: u32, policy: u64, rules: &[(u64, u8, u16)]) {
+    pub(crate) fn protect(&self, endpoint_index: u32, policy: u64, rules: &[(u64, u8, u16)]) {
         for &(peer, proto, port) in rules {
             self.maps
                 .set::<PolicyRules>(
@@ -53,8 +53,8 @@ impl World {
                 )
                 .unwrap();
         }
-        let own = self.maps.get::<EpPolicies>(&lidx).unwrap().unwrap();
-        self.maps.set::<EpPolicies>(&lidx, &EpPolicy { policy, tags: 1, ..own }).unwrap();
+        let own = self.maps.get::<EpPolicies>(&endpoint_index).unwrap().unwrap();
+        self.maps.set::<EpPolicies>(&endpoint_index, &EpPolicy { policy, tags: 1, ..own }).unwrap();
     }
 
     fn allow_egress(&self, policy: u64, (address, bits): (&str, u8), proto: u8, port: u16) {

@@ -61,16 +61,16 @@ fn a_task_that_waits_for_no_answer_leaves_room_for_the_others() {
 #[ignore = "needs root; run by make test"]
 fn every_index_has_its_address() {
     let world = World::new();
-    for (lidx, text) in [(255, "169.254.192.255"), (8191, "169.254.223.255")] {
-        world.iface(T, crate::world::OVERLAY, "10.0.1.3", lidx, 0);
-        world.dns_client(lidx, T, "10.0.1.3");
+    for (endpoint_index, text) in [(255, "169.254.192.255"), (8191, "169.254.223.255")] {
+        world.iface(T, crate::world::OVERLAY, "10.0.1.3", endpoint_index, 0);
+        world.dns_client(endpoint_index, T, "10.0.1.3");
         world.check(&format!(
             "
             t: udp 10.0.1.3:4000 > 169.254.77.53:53 => dns: udp {text}:4000 > 169.254.77.53:53
             dns: udp 169.254.77.53:53 > {text}:4000 => peer t: udp 169.254.77.53:53 > 10.0.1.3:4000
             "
         ));
-        assert_eq!(dns_client(lidx).to_string(), text);
+        assert_eq!(dns_client(endpoint_index).to_string(), text);
     }
 }
 

@@ -203,7 +203,7 @@ fn a_late_packet_of_an_old_flow_does_not_close_the_next_one() {
     world.check("net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 FA => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 FA");
     let back: Vec<_> = world.flows().into_iter().filter(|(k, _)| k.dir == CT_BACK_REV).collect();
     assert_eq!((back.len(), back[0].1.node), (1, 2), "{back:#?}");
-    assert_eq!(back[0].1.flags & (CT_FIN_A | CT_FIN_B | CT_RST), 0);
+    assert_eq!(back[0].1.flags & (CT_CLIENT_FIN | CT_SERVER_FIN | CT_RST), 0);
 }
 
 #[test]
@@ -450,7 +450,7 @@ fn single_requests_give_their_ports_away_when_there_is_no_other() {
     let now = swarmnet_ebpf::conntrack::now_s();
     let fill = |asked_before: u32| {
         let expires = now + CT_OTHER - asked_before;
-        let value = CtValue { expires, xport: Be16::new(1), ..CtValue::default() };
+        let value = CtValue { expires, new_server_port: Be16::new(1), ..CtValue::default() };
         let keys = (0..=u16::MAX).map(|port| CtKey {
             src: ip("172.31.0.4"),
             sport: Be16::new(80),

@@ -24,9 +24,12 @@ fn a_busy_service_neither_evicts_connections_nor_takes_the_last_room() {
     let other = PortKey { port: Be16::new(30001), proto: 6, ..PortKey::default() };
     world
         .maps
-        .set::<Ports>(&other, &Port { svc: VIP_SVC, target_port: Be16::new(80), flags: 0 })
+        .set::<Ports>(
+            &other,
+            &Port { service_index: VIP_SVC, target_port: Be16::new(80), flags: 0 },
+        )
         .unwrap();
-    world.maps.store_mg(VIP_SVC, SlotRange { base: 200, count: 1, tag: 0 }).unwrap();
+    world.maps.store_mesh_slots(VIP_SVC, SlotRange { base: 200, count: 1, tag: 0 }).unwrap();
     let mut pushes = Vec::new();
     for round in 0..2 {
         pushes.push(connect(&world, 2_000 + round, 30001));

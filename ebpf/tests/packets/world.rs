@@ -52,7 +52,7 @@ pub(crate) fn ip(text: &str) -> Be32 {
     Be32::new(text.parse::<Ipv4Addr>().unwrap())
 }
 
-fn lidx_of(ifindex: u32) -> u32 {
+fn endpoint_index_of(ifindex: u32) -> u32 {
     match ifindex {
         T => 1,
         B => 2,
@@ -172,7 +172,14 @@ impl World {
         }
     }
 
-    pub(crate) fn iface(&self, ifindex: u32, vni: u32, addr: &str, lidx: u32, flags: u16) {
+    pub(crate) fn iface(
+        &self,
+        ifindex: u32,
+        vni: u32,
+        addr: &str,
+        endpoint_index: u32,
+        flags: u16,
+    ) {
         let addr = ip(addr);
         let mac = task_mac(addr.addr());
         let mask = if flags & IFACE_GW == 0 { Be32::mask(24) } else { Be32::mask(32) };
@@ -181,13 +188,15 @@ impl World {
             B => T,
             _ => 0,
         };
-        let iface = Iface { vni, addr, mask, mac, flags, lidx, next };
+        let iface = Iface { vni, addr, mask, mac, flags, endpoint_index, next };
         self.maps.set::<Ifaces>(&ifindex, &iface).unwrap();
     }
 
-    pub(crate) fn dns_client(&self, lidx: u32, ifindex: u32, addr: &str) {
+    pub(crate) fn dns_client(&self, endpoint_index: u32, ifindex: u32, addr: &str) {
         let (addr, mac) = (ip(addr), task_mac(ip(addr).addr()));
-        self.maps.set::<DnsClients>(&lidx, &DnsClient { ifindex, addr, mac, pad: 0 }).unwrap();
+        self.maps
+            .set::<DnsClients>(&endpoint_index, &DnsClient { ifindex, addr, mac, pad: 0 })
+            .unwrap();
     }
 
     fn fill_overlay(&self) {
@@ -204,10 +213,11 @@ impl World {
 
     pub(crate) fn ep(&self, vni: u32, addr: &str, kind: u8, node: u32, ifindex: u32) {
         let addr = ip(addr);
-        let lidx = lidx_of(ifindex);
+        let endpoint_index = endpoint_index_of(ifindex);
         let mac = task_mac(addr.addr());
-        let svc = if kind == EP_VIP { VIP_SVC } else { 0 };
-        let ep = Ep { kind, node, ifindex, lidx, addr, mac, svc, ..Ep::default() };
+        let service_index = if kind == EP_VIP { VIP_SVC } else { 0 };
+        let ep =
+            Ep { kind, node, ifindex, endpoint_index, addr, mac, service_index, ..Ep::default() };
         self.maps.set::<Eps>(&EpKey { vni, addr }, &ep).unwrap();
     }
 
@@ -255,7 +265,7 @@ impl World {
             node,
             ifindex,
             mac,
-            lidx: lidx_of(ifindex),
+            endpoint_index: endpoint_index_of(ifindex),
             state: kind.0,
             kind: kind.1,
             ..Backend::default()
@@ -265,7 +275,7 @@ impl World {
 
     pub(crate) fn publish(&self, port: u16, proto: u8, target: u16, flags: u16) {
         let key = PortKey { port: Be16::new(port), proto, ..PortKey::default() };
-        let value = Port { svc: MESH_SVC, target_port: Be16::new(target), flags };
+        let value = Port { service_index: MESH_SVC, target_port: Be16::new(target), flags };
         self.maps.set::<Ports>(&key, &value).unwrap();
     }
 
@@ -273,13 +283,13 @@ impl World {
     pub(crate) fn vip_to(&self, backends: &[u32]) {
         self.maps.write_slots(100, backends).unwrap();
         let range = SlotRange { base: 100, count: backends.len() as u16, tag: 0 };
-        self.maps.store_sel(VIP_SVC, range).unwrap();
+        self.maps.store_vip_slots(VIP_SVC, range).unwrap();
     }
 
     /// Lets port 30000 lead to these backends.
     pub(crate) fn mesh_to(&self, backends: &[u32]) {
         self.maps.write_slots(200, backends).unwrap();
         let range = SlotRange { base: 200, count: backends.len() as u16, tag: 0 };
-        self.maps.store_mg(MESH_SVC, range).unwrap();
+        self.maps.store_mesh_slots(MESH_SVC, range).unwrap();
     }
 }

@@ -78,9 +78,9 @@ impl ServiceWriter {
             maps.set::<Svc>(&index, &current)?;
         }
         let tables: [(u64, &[u32], Store); 3] = [
-            (current.sel, &entry.vip_slots, Maps::store_sel),
-            (current.mg, &entry.mesh_slots, Maps::store_mg),
-            (current.mgl, &entry.local_slots, Maps::store_mgl),
+            (current.vip_slots, &entry.vip_slots, Maps::store_vip_slots),
+            (current.mesh_slots, &entry.mesh_slots, Maps::store_mesh_slots),
+            (current.near_slots, &entry.local_slots, Maps::store_near_slots),
         ];
         for (word, ids, store) in tables {
             if self.read(maps, word)?.iter().ne(ids) {
@@ -94,7 +94,7 @@ impl ServiceWriter {
 
     fn remove(&mut self, maps: &Maps, index: u32) -> Result<(), ApplyError> {
         let before = maps.get::<Svc>(&index)?.unwrap_or_default();
-        for store in [Maps::store_sel, Maps::store_mg, Maps::store_mgl] {
+        for store in [Maps::store_vip_slots, Maps::store_mesh_slots, Maps::store_near_slots] {
             store(maps, index, SlotRange::default())?;
         }
         maps.set::<Svc>(&index, &Service::default())?;
@@ -148,7 +148,9 @@ impl ServiceWriter {
     }
 
     fn rest_all(&mut self, service: &Service) {
-        [service.sel, service.mg, service.mgl].into_iter().for_each(|word| self.rest(word));
+        [service.vip_slots, service.mesh_slots, service.near_slots]
+            .into_iter()
+            .for_each(|word| self.rest(word));
     }
 
     fn rest(&mut self, word: u64) {
@@ -192,9 +194,9 @@ mod tests {
         let maps = MemoryMaps::new().maps();
         let mut writer = ServiceWriter::new(None);
         writer.set(&maps, 1, &entry(vec![1, 2, 3])).unwrap();
-        let before = SlotRange::unpack(maps.get::<Svc>(&1).unwrap().unwrap().sel);
+        let before = SlotRange::unpack(maps.get::<Svc>(&1).unwrap().unwrap().vip_slots);
         writer.set(&maps, 1, &entry(vec![1, 3])).unwrap();
-        let after = SlotRange::unpack(maps.get::<Svc>(&1).unwrap().unwrap().sel);
+        let after = SlotRange::unpack(maps.get::<Svc>(&1).unwrap().unwrap().vip_slots);
         assert_ne!(before.base, after.base);
         assert_eq!(maps.slots(before.base, 3).unwrap(), [1, 2, 3], "the old range rests");
         assert_eq!(observe::services(&maps, 1).unwrap()[&1], entry(vec![1, 3]));

@@ -208,7 +208,7 @@ fn place((endpoint, link): (&Endpoint, &Link)) -> Backend {
         addr: Be32::new(endpoint.address.ip()),
         ifindex: link.index,
         mac: endpoint.mac,
-        lidx: endpoint.lidx,
+        endpoint_index: endpoint.endpoint_index,
         ..Backend::default()
     }
 }

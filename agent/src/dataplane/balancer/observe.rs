@@ -61,9 +61,9 @@ fn with_slots(maps: &Maps, service: &Service) -> Result<Option<ServiceEntry>, Ma
     Ok(Some(ServiceEntry {
         vni: service.vni,
         vip: service.vip,
-        vip_slots: slots(maps, service.sel)?,
-        mesh_slots: slots(maps, service.mg)?,
-        local_slots: slots(maps, service.mgl)?,
+        vip_slots: slots(maps, service.vip_slots)?,
+        mesh_slots: slots(maps, service.mesh_slots)?,
+        local_slots: slots(maps, service.near_slots)?,
     }))
 }
 
@@ -74,7 +74,7 @@ fn with_slots(maps: &Maps, service: &Service) -> Result<Option<ServiceEntry>, Ma
 pub fn ranges(maps: &Maps) -> Result<Vec<Range>, MapError> {
     let mut found = Vec::new();
     for service in maps.services(maps.capacity::<Svc>())? {
-        for word in [service.sel, service.mg, service.mgl] {
+        for word in [service.vip_slots, service.mesh_slots, service.near_slots] {
             let range = SlotRange::unpack(word);
             if range.count > 0 {
                 found.push((range.base, u32::from(range.count)));

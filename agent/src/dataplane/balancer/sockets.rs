@@ -141,7 +141,7 @@ fn failed_in(place: &Path) -> impl FnOnce(io::Error) -> SweepError {
 }
 
 fn services(maps: &Maps, remembered: &SocketTargets) -> Result<BTreeMap<u32, Service>, MapError> {
-    let wanted: BTreeSet<u32> = remembered.values().map(|asked| asked.svc).collect();
+    let wanted: BTreeSet<u32> = remembered.values().map(|asked| asked.service_index).collect();
     let mut found = BTreeMap::new();
     for index in wanted {
         found.insert(index, maps.get::<Svc>(&index)?.unwrap_or_default());

@@ -34,7 +34,8 @@ pub fn stale(
         .map(|backend| (backend.vni, backend.addr))
         .collect();
     let serves = |key: &SockKey, asked: &SockValue| {
-        let service = services.get(&asked.svc).filter(|service| service.flags & SVC_USED != 0);
+        let service =
+            services.get(&asked.service_index).filter(|service| service.flags & SVC_USED != 0);
         service
             .and_then(|service| backend_address(service, key, asked))
             .is_some_and(|p| serving.contains(&p))
@@ -81,8 +82,8 @@ mod tests {
         SockKey { cookie, addr, port: Be16::new(53), proto, pad: 0 }
     }
 
-    fn asked(addr: Be32, svc: u32) -> SockValue {
-        SockValue { addr, port: Be16::new(53), pad: 0, svc }
+    fn asked(addr: Be32, service_index: u32) -> SockValue {
+        SockValue { addr, port: Be16::new(53), pad: 0, service_index }
     }
 
     fn services() -> BTreeMap<u32, Service> {

@@ -111,7 +111,7 @@ pub fn move_to_netfilter(maps: &Maps, spec: &TableSpec) -> Result<usize, Connect
         let Some((tuple, port)) = tuple.zip(served_ports::find(maps, port)) else { continue };
         let is_host_mode = port.flags & abi::PORT_HOST_MODE != 0;
         let (port, flag) =
-            if is_host_mode { (flow.xport, abi::CT_TARGET_PORT) } else { (key.dport, 0) };
+            if is_host_mode { (flow.new_server_port, abi::CT_TARGET_PORT) } else { (key.dport, 0) };
         let target = SocketAddr::new(dnat_address(Family::of(tuple.to.ip())), port.port());
         kernel.delete(tuple)?;
         match kernel.add_dnat(tuple, target, flow.expires - now + 1) {

@@ -199,20 +199,20 @@ pub fn published(inputs: &Inputs) -> BTreeSet<PortId> {
 fn add_ports(inputs: &Inputs, state: &mut State) {
     for service in inputs.services() {
         let key = ServiceKey::Mesh(service.id.clone());
-        let Some(svc) = inputs.numbers.services.get(&key) else { continue };
+        let Some(service_index) = inputs.numbers.services.get(&key) else { continue };
         for port in service.ports.iter().filter(|p| p.mode == PublishMode::Ingress) {
-            add_port(inputs, state, *svc, port, &service.publish);
+            add_port(inputs, state, *service_index, port, &service.publish);
         }
     }
     let open = PublishRules::default();
     for task in inputs.host_tasks().filter(|task| !task.task.desired_state.is_terminal()) {
         let key = ServiceKey::Host(task.task.id.clone());
         let joined = inputs.gateway_of(&task.task.id).is_some();
-        if let Some(svc) = inputs.numbers.services.get(&key).filter(|_| joined) {
+        if let Some(service_index) = inputs.numbers.services.get(&key).filter(|_| joined) {
             let service = inputs.service(&task.task.service_id);
             let rules = service.map_or(&open, |service| &service.publish);
             for port in task.task.host_ports() {
-                add_port(inputs, state, *svc, port, rules);
+                add_port(inputs, state, *service_index, port, rules);
             }
         }
     }
@@ -221,7 +221,7 @@ fn add_ports(inputs: &Inputs, state: &mut State) {
 fn add_port(
     inputs: &Inputs,
     state: &mut State,
-    svc: u32,
+    service_index: u32,
     port: &PublishedPort,
     rules: &PublishRules,
 ) {
@@ -234,20 +234,21 @@ fn add_port(
     }
     for prefix in &rules.deny {
         flags |= abi::PORT_DENYLIST;
-        state
-            .clients6
-            .insert(Prefix6Key::of_clients(abi::LIST_DENY | svc, prefix.ip(), prefix.prefix()), 1);
+        state.clients6.insert(
+            Prefix6Key::of_clients(abi::LIST_DENY | service_index, prefix.ip(), prefix.prefix()),
+            1,
+        );
     }
     if let Some(clients) = in_both(&rules.allow, &inputs.node_rules.allow) {
         flags |= abi::PORT_ALLOWLIST;
         for prefix in clients {
             match prefix {
-                IpNetwork::V4(prefix) => state.clients.insert(client_key(svc, prefix), 1),
-                IpNetwork::V6(prefix) => state.clients6.insert(ipv6::key(svc, prefix), 1),
+                IpNetwork::V4(prefix) => state.clients.insert(client_key(service_index, prefix), 1),
+                IpNetwork::V6(prefix) => state.clients6.insert(ipv6::key(service_index, prefix), 1),
             };
         }
     }
-    let value = Port { svc, target_port: Be16::new(port.target_port), flags };
+    let value = Port { service_index, target_port: Be16::new(port.target_port), flags };
     let id = (port.protocol.number(), port.published_port);
     // Reserved even if a program of the host has the port: the program must find it free when it
     // starts again.
@@ -277,9 +278,9 @@ fn add_port(
     }
 }
 
-fn client_key(svc: u32, clients: Ipv4Network) -> AllowKey {
+fn client_key(service_index: u32, clients: Ipv4Network) -> AllowKey {
     let prefixlen = u32::BITS + u32::from(clients.prefix());
-    AllowKey { prefixlen, svc, addr: Be32::new(clients.network()) }
+    AllowKey { prefixlen, service_index, addr: Be32::new(clients.network()) }
 }
 
 /// Adds the target ports of local tasks: the ports that the task was made with, and the ports that
@@ -308,12 +309,13 @@ fn target_ports(inputs: &Inputs, task: &TaskId) -> BTreeSet<(u8, u16)> {
 fn target(inputs: &Inputs, gateway: &Endpoint, link: &Link) -> MeshTarget {
     let encrypted = gateway.encrypted.into();
     let service = inputs.task(&gateway.task).map(|it| ServiceKey::Mesh(it.task.service_id.clone()));
-    let svc = service.and_then(|key| inputs.numbers.services.get(&key).copied()).unwrap_or(0);
+    let service_index =
+        service.and_then(|key| inputs.numbers.services.get(&key).copied()).unwrap_or(0);
     let mut target = MeshTarget {
         ifindex: link.index,
         mac: gateway.mac,
         encrypted,
-        svc,
+        service_index,
         ..MeshTarget::default()
     };
     let overlays =

@@ -75,15 +75,15 @@ impl fmt::Display for Action {
             Self::Uplink(edit) => write!(f, "uplink program {edit}"),
             Self::MeshTarget(edit) => write!(f, "mesh target {edit}"),
             Self::Client(Edit::Set(key, _)) => {
-                write!(f, "client set {} service={}", prefix(key), key.svc)
+                write!(f, "client set {} service={}", prefix(key), key.service_index)
             }
             Self::Client(Edit::Remove(key)) => {
-                write!(f, "client remove {} service={}", prefix(key), key.svc)
+                write!(f, "client remove {} service={}", prefix(key), key.service_index)
             }
             Self::Port(Edit::Set(key, port)) => write!(
                 f,
                 "port set {}/{} service={} target={}",
-                key.port, key.proto, port.svc, port.target_port
+                key.port, key.proto, port.service_index, port.target_port
             ),
             Self::Port(Edit::Remove(key)) => write!(f, "port remove {}/{}", key.port, key.proto),
             Self::KeepOutgoing(ports) => {
@@ -168,8 +168,8 @@ mod tests {
             state.pair = Some(Pair { up: true, program, source: None, ipv6: false, alias: None });
             state.conf = Some(ConfValue { vx_if: u32::from(bit(1)), ..ConfValue::default() });
             if bit(2) == 1 {
-                state.ports.insert(key(30_000), Port { svc: 1, ..Port::default() });
-                state.clients.insert(AllowKey { svc: 1, ..AllowKey::default() }, 1);
+                state.ports.insert(key(30_000), Port { service_index: 1, ..Port::default() });
+                state.clients.insert(AllowKey { service_index: 1, ..AllowKey::default() }, 1);
                 let address = [0; 4].into();
                 state.held.insert(PortAddress { protocol: 6, address, port: 30_000 });
                 state.reserved.insert(30_000);

@@ -124,8 +124,8 @@ fn add_vips(inputs: &Inputs, placements: &Placements, addresses: &mut Addresses)
         for vip in &service.vips {
             let key = ServiceKey::Vip(service.id.clone(), vip.network_id.clone());
             let found = placements.vni_of(&vip.network_id).zip(numbers.find(&key));
-            if let Some((vni, svc)) = found {
-                let value = Ep { kind: abi::EP_VIP, svc: *svc, ..ep() };
+            if let Some((vni, service_index)) = found {
+                let value = Ep { kind: abi::EP_VIP, service_index: *service_index, ..ep() };
                 addresses.push(place(vni, vip.address.ip(), value));
             }
         }
@@ -181,7 +181,7 @@ fn add_local(inputs: &Inputs, addresses: &mut Addresses) {
         let addr = Be32::new(endpoint.address.ip());
         let value = Ep {
             kind: abi::EP_LOCAL,
-            lidx: endpoint.lidx,
+            endpoint_index: endpoint.endpoint_index,
             ifindex: link.index,
             mac: endpoint.mac,
             addr,

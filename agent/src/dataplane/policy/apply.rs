@@ -22,7 +22,7 @@ pub fn apply(maps: &Maps, action: &Action) -> Result<(), MapError> {
             let of_peers = maps.set_many::<PolicyRules>(peers);
             prefixes.into_iter().try_for_each(|key| maps.set::<EgressRules>(key, &1)).and(of_peers)
         }
-        Action::Endpoint(lidx, entry) => maps.set::<EpPolicies>(lidx, entry),
+        Action::Endpoint(endpoint_index, entry) => maps.set::<EpPolicies>(endpoint_index, entry),
         Action::Name(hash, name) => maps.set::<FlowNames>(hash, name),
         Action::RemoveRules(rules) => rules.iter().try_for_each(|rule| match rule {
             Rule::Peer(key) => maps.delete::<PolicyRules>(key).map(drop),

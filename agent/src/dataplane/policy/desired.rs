@@ -114,9 +114,10 @@ pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
                 (identity, if uses_policy && !endpoint.is_gateway() { CLOSED } else { 0 })
             }
         };
-        state
-            .endpoints
-            .insert(endpoint.lidx, EpPolicy { identity, policy, tags: uses_policy.into(), pad: 0 });
+        state.endpoints.insert(
+            endpoint.endpoint_index,
+            EpPolicy { identity, policy, tags: uses_policy.into(), pad: 0 },
+        );
     }
     let of_nodes =
         peers(view).flat_map(|peer| &peer.own_addresses).map(|it| Rule::Prefix(node_key(*it)));

@@ -75,8 +75,10 @@ impl Lookups {
             let (mut shares, journal) =
                 (Arc::clone(&self.shares).lock_owned().await, self.journal.read());
             let sweep = move |maps: Maps| {
-                let callers =
-                    journal.joined().filter_map(|(_, it)| caller(&maps, it.lidx)).collect();
+                let callers = journal
+                    .joined()
+                    .filter_map(|(_, it)| caller(&maps, it.endpoint_index))
+                    .collect();
                 Shares::sweep(&maps, now_s(), &callers, &|it| connected(&maps, &journal, it))
                     .map(|it| *shares = it)
             };
@@ -100,7 +102,7 @@ impl Lookups {
     /// Returns the maps, and the service of a task as they name it.
     fn caller(&self, client: &DnsClient) -> Option<(Maps, u64)> {
         let maps = self.maps.borrow().clone()?;
-        caller(&maps, client.lidx).map(|caller| (maps, caller))
+        caller(&maps, client.endpoint_index).map(|caller| (maps, caller))
     }
 
     /// True if a policy in this mode does not allow the look-up, which then counts as a flow.
@@ -183,15 +185,15 @@ pub fn is_of_node(maps: &Maps, address: IpAddr) -> Result<bool, MapError> {
     Ok(own.is_some() || maps.get::<EgressRules>(&node_key(address))?.is_some())
 }
 
-fn caller(maps: &Maps, lidx: u32) -> Option<u64> {
-    Some(maps.get::<EpPolicies>(&lidx).ok()??.identity.name)
+fn caller(maps: &Maps, endpoint_index: u32) -> Option<u64> {
+    Some(maps.get::<EpPolicies>(&endpoint_index).ok()??.identity.name)
 }
 
 /// Returns the peers of the TCP connections of a service's tasks on this node.
 fn connected(maps: &Maps, journal: &EndpointJournal, service: u64) -> BTreeSet<IpAddr> {
     let own = journal
         .joined()
-        .filter(|(_, it)| it.is_gateway() && caller(maps, it.lidx) == Some(service));
+        .filter(|(_, it)| it.is_gateway() && caller(maps, it.endpoint_index) == Some(service));
     let lists =
         own.flat_map(|(_, it)| in_sandbox(it.sandbox.as_deref(), SockDiag::tcp_connections));
     lists.flatten().map(|connection| connection.peer.ip()).collect()

@@ -22,7 +22,7 @@ use swarmnet_ebpf::abi::{EgressKey, EpPolicy, FlowName, RuleKey};
 /// State of network policy in the kernel: desired or observed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
-    /// Joined endpoints, by lidx. Other entries of the array are neither read nor cleared: no device leads there.
+    /// Joined endpoints, by endpoint index. Other entries of the array are neither read nor cleared: no device leads there.
     pub endpoints: BTreeMap<u32, EpPolicy>,
     pub rules: BTreeSet<Rule>,
     /// Names of these endpoints, by hash. They stay in the map for the flows of former endpoints.

@@ -10,8 +10,10 @@ use super::{Rule, State};
 /// A map could not be read.
 pub fn observe(maps: &Maps, desired: &State, has_rules: bool) -> Result<State, MapError> {
     let mut state = State::default();
-    for lidx in desired.endpoints.keys() {
-        state.endpoints.extend(maps.get::<EpPolicies>(lidx)?.map(|entry| (*lidx, entry)));
+    for endpoint_index in desired.endpoints.keys() {
+        state
+            .endpoints
+            .extend(maps.get::<EpPolicies>(endpoint_index)?.map(|entry| (*endpoint_index, entry)));
     }
     for hash in desired.names.keys() {
         state.names.extend(maps.get::<FlowNames>(hash)?.map(|name| (*hash, name)));

@@ -141,8 +141,10 @@ impl Reconciler {
             return Err(PluginError::NoEncryption { reason });
         }
         let (host, _) = device_names(id, endpoint);
-        let policy =
-            kernel.maps.get::<EpPolicies>(&endpoint.lidx).map_err(|error| wiring_error(&error))?;
+        let policy = kernel
+            .maps
+            .get::<EpPolicies>(&endpoint.endpoint_index)
+            .map_err(|error| wiring_error(&error))?;
         // Without the tunnel, the container would run and never hear from other nodes.
         let needs_tunnel = !endpoint.is_gateway() && *has_peers;
         let has_tunnel = !needs_tunnel || kernel.snapshot.links.contains_key(overlay::DEVICE);

@@ -265,11 +265,11 @@ impl Plans {
     pub fn reset_causes(&self) -> Causes {
         let mut causes = self.vacated.clone();
         for action in &self.actions {
-            if let Action::Policy(policy::plan::Action::Endpoint(lidx, entry)) = action
+            if let Action::Policy(policy::plan::Action::Endpoint(endpoint_index, entry)) = action
                 && entry.policy != 0
                 && entry.policy & POLICY_AUDIT == 0
             {
-                causes.restricted.insert(*lidx);
+                causes.restricted.insert(*endpoint_index);
             }
             causes.has_lost_backends |= matches!(
                 action,

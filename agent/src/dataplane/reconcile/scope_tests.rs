@@ -134,7 +134,7 @@ impl World {
                     internal: false,
                     mac: [2, 0x42, 10, network, 1, n],
                     mtu: 1_450,
-                    lidx: u32::from(n) + 1,
+                    endpoint_index: u32::from(n) + 1,
                     sandbox: Some(PathBuf::from("/s")),
                     resolver_prefix: None,
                     upstreams: Vec::new(),

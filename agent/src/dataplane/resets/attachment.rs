@@ -58,7 +58,7 @@ impl Attachment<'_> {
             let identity = if is_remote {
                 caller.identity
             } else {
-                self.get::<EpPolicies>(&caller.lidx)?.unwrap_or_default().identity
+                self.get::<EpPolicies>(&caller.endpoint_index)?.unwrap_or_default().identity
             };
             if self.allows(identity, local.port())? {
                 continue;
@@ -87,7 +87,7 @@ impl Attachment<'_> {
     /// got its reset and has no socket any more, while its caller still waits.
     fn callers(&self, subnets: DualStack) -> io::Result<Vec<TcpConnection>> {
         let called = self.maps.select::<PolicyOpen>(|key, open| {
-            u32::from(key.lidx) == self.endpoint.lidx
+            u32::from(key.endpoint_index) == self.endpoint.endpoint_index
                 && key.proto == TCP
                 && open.side == u32::from(abi::FLOW_CALLEE)
         });
@@ -115,7 +115,8 @@ impl Attachment<'_> {
 
     /// True if a rule lets a caller reach the port, as in `allows_caller` of the programs.
     fn allows(&self, caller: Identity, port: u16) -> io::Result<bool> {
-        let policy = self.get::<EpPolicies>(&self.endpoint.lidx)?.unwrap_or_default().policy;
+        let policy =
+            self.get::<EpPolicies>(&self.endpoint.endpoint_index)?.unwrap_or_default().policy;
         let peers = [caller.name, caller.stack, abi::PEER_ANYBODY].into_iter();
         for key in peers.flat_map(|peer| RuleKey::for_port(policy, peer, TCP, port)) {
             if self.get::<PolicyRules>(&key)?.is_some() {

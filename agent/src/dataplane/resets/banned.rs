@@ -73,7 +73,7 @@ impl Sweep<'_> {
             return;
         }
         if key.dir == CT_BACK_REV
-            && let Some(real) = self.if_banned(flow.caddr)
+            && let Some(real) = self.if_banned(flow.new_client_addr)
         {
             let ends = [real, key.dst.addr().into()]
                 .map(|address| (key.sport.port(), address, key.dport.port()));

@@ -14,7 +14,7 @@ const SWEEPS: u8 = 4;
 pub struct Causes {
     /// Overlay addresses whose connections need a keepalive, each with its remaining sweeps.
     pub addresses: BTreeMap<EpKey, u8>,
-    /// Endpoints of this node with a new policy, by lidx.
+    /// Endpoints of this node with a new policy, by endpoint index.
     pub restricted: BTreeSet<u32>,
     pub has_lost_backends: bool,
     pub has_new_bans: bool,

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use swarmnet_ebpf::abi::{
-    CT_ENTRY_FWD, CT_FIN_B, CT_HAS_ACK, CT_RST, CT_VIP_FWD, CtKey, CtValue, EpKey, VNI_HOST,
+    CT_ENTRY_FWD, CT_HAS_ACK, CT_RST, CT_SERVER_FIN, CT_VIP_FWD, CtKey, CtValue, EpKey, VNI_HOST,
 };
 use swarmnet_ebpf::inject::Injector;
 use swarmnet_ebpf::map::{Backends, Ct, Maps};
@@ -25,8 +25,10 @@ pub(super) fn reset_clients(
         |id: u32| *known.entry(id).or_insert_with(|| matches!(maps.get::<Backends>(&id), Ok(None)));
     let flows = maps.select::<Ct>(|key, flow| {
         awaits_backend(key, flow)
-            && (is_gone(flow.be)
-                || causes.addresses.contains_key(&EpKey { vni: key.vni, addr: flow.xaddr }))
+            && (is_gone(flow.backend_id)
+                || causes
+                    .addresses
+                    .contains_key(&EpKey { vni: key.vni, addr: flow.new_server_addr }))
     });
     let (of_ports, of_vips): (Vec<_>, Vec<_>) =
         flows.map_err(io::Error::other)?.into_iter().partition(|(key, _)| key.vni == VNI_HOST);
@@ -43,14 +45,17 @@ pub(super) fn reset_clients(
 /// discard data that the client has yet to read.
 pub(super) fn awaits_backend(key: &CtKey, flow: &CtValue) -> bool {
     let forward = if key.vni == VNI_HOST { CT_ENTRY_FWD } else { CT_VIP_FWD };
-    key.proto == TCP && key.dir == forward && flow.flags & (CT_FIN_B | CT_RST) == 0
+    key.proto == TCP && key.dir == forward && flow.flags & (CT_SERVER_FIN | CT_RST) == 0
 }
 
 /// Returns the segments in the backend's name. A flow that was idle since an upgrade or the takeover of a
 /// floating address has no sequence number: its client gets a keepalive, and the reset only closes the flow.
 pub(super) fn segments(flow: &CtValue) -> impl Iterator<Item = Vec<u8>> {
-    let [task, client] = [(flow.xaddr, flow.xport), (flow.caddr, flow.cport)]
-        .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
+    let [task, client] = [
+        (flow.new_server_addr, flow.new_server_port),
+        (flow.new_client_addr, flow.new_client_port),
+    ]
+    .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
     let keepalive = (flow.flags & CT_HAS_ACK == 0).then(|| empty_ack(task, client));
     keepalive.into_iter().chain([reset(task, client, u32::from_be(flow.created_or_ack))])
 }

@@ -60,7 +60,7 @@ fn sweep(maps: &Maps, journal: &EndpointJournal, mut causes: Causes) -> io::Resu
         banned::reset(maps, &injector, journal).map_err(io::Error::other)?;
     }
     let restricted = std::mem::take(&mut causes.restricted);
-    for attachment in attachments().filter(|it| restricted.contains(&it.endpoint.lidx)) {
+    for attachment in attachments().filter(|it| restricted.contains(&it.endpoint.endpoint_index)) {
         causes.check_once(or_nothing(attachment.check_permissions()));
     }
     if !causes.is_empty() {

@@ -21,7 +21,7 @@ pub fn desired(inputs: &Inputs) -> State {
     for (endpoint, link) in inputs.local_endpoints() {
         state.links.insert(link.name.clone(), host_side(inputs, endpoint, link));
         state.ifaces.insert(link.index, iface(inputs, endpoint));
-        state.dns_clients.insert(endpoint.lidx, dns_client(endpoint, link));
+        state.dns_clients.insert(endpoint.endpoint_index, dns_client(endpoint, link));
         if let Some(sandbox) = &endpoint.sandbox {
             sandboxes.entry(sandbox).or_default().push(endpoint);
         }
@@ -112,7 +112,7 @@ fn iface(inputs: &Inputs, endpoint: &Endpoint) -> Iface {
         mask: Be32::mask(endpoint.address.prefix()),
         mac: endpoint.mac,
         flags,
-        lidx: endpoint.lidx,
+        endpoint_index: endpoint.endpoint_index,
         next: 0,
     }
 }
@@ -200,7 +200,7 @@ mod tests {
             internal: false,
             mac: [0; 6],
             mtu: 1_450,
-            lidx: 1,
+            endpoint_index: 1,
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),

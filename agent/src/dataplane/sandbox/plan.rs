@@ -79,7 +79,9 @@ mod tests {
         for variant in 0..3 {
             let mut state = State::default();
             state.links.insert("swg00000001".to_owned(), side(variant));
-            state.ifaces.insert(7, Iface { lidx: u32::from(variant), ..Iface::default() });
+            state
+                .ifaces
+                .insert(7, Iface { endpoint_index: u32::from(variant), ..Iface::default() });
             state
                 .dns_clients
                 .insert(variant.into(), DnsClient { ifindex: 7, ..DnsClient::default() });

@@ -56,20 +56,21 @@ impl UpstreamAnswer {
 
     /// Returns the addresses at the end of the CNAME records; `None` for an answer without records, and for a
     /// cached one that the same task has had in this second.
-    pub(in crate::dns) fn addresses_new_to(&self, lidx: u32) -> Option<Vec<IpAddr>> {
+    pub(in crate::dns) fn addresses_new_to(&self, endpoint_index: u32) -> Option<Vec<IpAddr>> {
         let records = &self.message.answers;
-        let is_new = !records.is_empty() && self.admitted.load(Acquire) != self.stamp(lidx);
+        let is_new =
+            !records.is_empty() && self.admitted.load(Acquire) != self.stamp(endpoint_index);
         is_new.then(|| {
             records.iter().filter_map(|it| Some(it.data.ip_addr()?.to_canonical())).collect()
         })
     }
 
-    pub(in crate::dns) fn mark_admitted(&self, lidx: u32) {
-        self.admitted.store(self.stamp(lidx), Release);
+    pub(in crate::dns) fn mark_admitted(&self, endpoint_index: u32) {
+        self.admitted.store(self.stamp(endpoint_index), Release);
     }
 
-    fn stamp(&self, lidx: u32) -> u64 {
-        (self.at.elapsed().as_secs() + 1) << u32::BITS | u64::from(lidx)
+    fn stamp(&self, endpoint_index: u32) -> u64 {
+        (self.at.elapsed().as_secs() + 1) << u32::BITS | u64::from(endpoint_index)
     }
 }
 

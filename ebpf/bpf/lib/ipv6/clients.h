@@ -44,7 +44,7 @@ CHECKED_ONCE int keep_client6(const struct ct_key *k, const struct client6 *v, _
 	key = *k;
 	ends = *v;
 	flow = ct_find(&key);
-	is_open = flow && !ct_closing(flow) && step != CLIENT6_RESETS;
+	is_open = flow && !ct_is_closed(flow) && step != CLIENT6_RESETS;
 	if (table_lookup(visitors, &key)) {
 		if (is_open)
 			return 0;
@@ -80,7 +80,7 @@ CHECKED_ONCE int claim_client6(const struct ct_key *k, const struct client6 *v)
 		return 0;
 	if (known) {
 		flow = ct_find(&key);
-		if (flow && !ct_dead(flow))
+		if (flow && !ct_has_ended(flow))
 			return DROP_CT_COLLISION;
 		table_delete(visitors, &key);
 	}

@@ -53,7 +53,7 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 	if (p.proto == IPPROTO_TCP && table_lookup(mesh_local, &port))
 		DROP(DROP_CT_INVALID);
 	describe_egress6(&p, &flow);
-	rc = enforce_egress(skb, ifc->lidx, &flow, &p.ip.dst);
+	rc = enforce_egress(skb, ifc->endpoint_index, &flow, &p.ip.dst);
 	rc = rc ? reject(skb, ifc, &flow, rc) : to_host(skb);
 	count_traffic(skb, &pair, &flow);
 	return rc;

@@ -23,9 +23,9 @@ static __always_inline int is_client6(const struct addr6 *addr)
  * the device of the packet: an address may be forged. The kernel answers no questions about routes on
  * a host that does not forward IPv6, so the agent keeps a copy of them. `ifindex` 0 stands for any device.
  */
-static __noinline int client6_allowed(__u32 svc, __u32 ifindex, const struct addr6 *client)
+static __noinline int client6_allowed(__u32 service_index, __u32 ifindex, const struct addr6 *client)
 {
-	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX, .owner = svc, .addr = *client };
+	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX, .owner = service_index, .addr = *client };
 	__u32 *best, *here;
 
 	if (!bpf_map_lookup_elem(&allow_src6, &k))
@@ -126,11 +126,11 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 	if (!has_mark(skb, MARK_NETFILTER) &&
 	    ((is_syn_ack(p->tcp) && open_of_stack(&k, p->tcp)) || is_for_stack6(skb, p, &k)))
 		return PASS_ON;
-	if (is_banned6(&p->ip.src, port->svc, port->flags) || is_banned_alias(k.src))
+	if (is_banned6(&p->ip.src, port->service_index, port->flags) || is_banned_alias(k.src))
 		DROP(DROP_BANNED);
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
 	if (port->flags & PORT_ALLOWLIST &&
-	    !client6_allowed(port->svc, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
+	    !client6_allowed(port->service_index, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
 		count_drop(skb, DROP_NOT_ALLOWED);
 		return PASS_ON;
 	}

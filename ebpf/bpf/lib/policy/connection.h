@@ -202,10 +202,10 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 	return verdict;
 }
 
-/* Returns the verdict of the endpoint `x->key.lidx` on a packet, and counts the packet. */
+/* Returns the verdict of the endpoint `x->key.endpoint_index` on a packet, and counts the packet. */
 static __always_inline int judge(struct exchange *x)
 {
-	struct ep_policy *own = policy_of(x->key.lidx);
+	struct ep_policy *own = policy_of(x->key.endpoint_index);
 	struct recent_connection *slot;
 	struct policy_ct *known = 0;
 	__u64 policy;

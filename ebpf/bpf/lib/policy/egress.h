@@ -111,10 +111,10 @@ static __always_inline int allows_egress(const struct egress_key *called, __u64 
 	return 0;
 }
 
-/* Returns 0 if a packet may leave by the gateway `lidx`, else its verdict; counts the packet. */
-CHECKED_ONCE int judge_egress(const struct egress *e, __u32 lidx)
+/* Returns 0 if a packet may leave by the gateway `endpoint_index`, else its verdict; counts the packet. */
+CHECKED_ONCE int judge_egress(const struct egress *e, __u32 endpoint_index)
 {
-	struct ep_policy *own = policy_of(lidx);
+	struct ep_policy *own = policy_of(endpoint_index);
 	int verdict = FLOW_ALLOWED;
 	__u64 policy;
 
@@ -129,9 +129,9 @@ CHECKED_ONCE int judge_egress(const struct egress *e, __u32 lidx)
 }
 
 /* Returns 0 if a packet may leave, else its verdict. `dst6`: its destination, if it is IPv6. */
-static __noinline int enforce_egress(struct __sk_buff *skb, __u32 lidx, const struct pkt *p, const struct addr6 *dst6)
+static __noinline int enforce_egress(struct __sk_buff *skb, __u32 endpoint_index, const struct pkt *p, const struct addr6 *dst6)
 {
-	struct ep_policy *own = policy_of(lidx);
+	struct ep_policy *own = policy_of(endpoint_index);
 	struct egress e;
 
 	if (!own)
@@ -147,7 +147,7 @@ static __noinline int enforce_egress(struct __sk_buff *skb, __u32 lidx, const st
 	};
 	if (dst6)
 		e.key.addr = *dst6;
-	return judge_egress(&e, lidx);
+	return judge_egress(&e, endpoint_index);
 }
 
 #endif /* SWN_EGRESS_H */

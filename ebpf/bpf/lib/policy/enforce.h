@@ -13,7 +13,7 @@
 
 /* Sender and receiver of an overlay packet. */
 struct ends {
-	__u16 from, to; /* lidx; 0: on another node */
+	__u16 from, to; /* endpoint_index; 0: on another node */
 	__be32 dst;
 	struct sample sample;
 };
@@ -21,7 +21,7 @@ struct ends {
 /* Fills a key, without the tasks, for the receiver (`inbound`) or the sender. */
 static __always_inline void fill_key(struct policy_ct_key *key, const struct pkt *p, const struct ends *e, int inbound)
 {
-	key->lidx = inbound ? e->to : e->from;
+	key->endpoint_index = inbound ? e->to : e->from;
 	key->peer = inbound ? p->osrc : e->dst;
 	key->port = inbound ? p->dport : p->sport;
 	key->peer_port = inbound ? p->sport : p->dport;
@@ -36,17 +36,17 @@ static __always_inline int is_still(const struct ep *ep, __u32 vni, __be32 addr)
 	return ep->addr == addr && ep->identity.vni == vni;
 }
 
-/* Fills the identity of the peer with the index `lidx`, or else with the address in `x`. */
-static __always_inline void identify_peer(struct exchange *x, __u32 lidx, __u32 vni)
+/* Fills the identity of the peer with the index `endpoint_index`, or else with the address in `x`. */
+static __always_inline void identify_peer(struct exchange *x, __u32 endpoint_index, __u32 vni)
 {
-	struct ep_policy *local = policy_of(lidx);
+	struct ep_policy *local = policy_of(endpoint_index);
 	struct ep_key key = { .vni = vni };
 	struct ep *remote;
 
 	if (!local)
 		return;
 	key.addr = x->key.peer;
-	remote = lidx ? 0 : table_lookup(eps, &key);
+	remote = endpoint_index ? 0 : table_lookup(eps, &key);
 	x->peer = local->identity;
 	if (remote)
 		x->peer = remote->identity;

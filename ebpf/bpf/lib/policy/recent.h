@@ -55,7 +55,7 @@ static __always_inline int holds_connection(const struct recent_connection *slot
 	return state & RECENT_USED &&
 	       !((held->task ^ key->task) | (held->peer_task ^ key->peer_task) | (held->peer ^ key->peer) |
 		 (held->port ^ key->port) | (held->peer_port ^ key->peer_port) | (held->proto ^ key->proto) |
-		 (held->is_ipv6 ^ key->is_ipv6) | (held->lidx ^ key->lidx));
+		 (held->is_ipv6 ^ key->is_ipv6) | (held->endpoint_index ^ key->endpoint_index));
 }
 
 /* Updates the state of a cached connection for an allowed segment; returns 0 if it is no longer `before`. */

@@ -6,9 +6,9 @@
 #include "lib/policy/flows.h"
 
 /* Returns the entry of an endpoint of this node. Entry 0 stands for other nodes' endpoints, and is empty. */
-static __always_inline struct ep_policy *policy_of(__u32 lidx)
+static __always_inline struct ep_policy *policy_of(__u32 endpoint_index)
 {
-	return bpf_map_lookup_elem(&ep_policies, &lidx);
+	return bpf_map_lookup_elem(&ep_policies, &endpoint_index);
 }
 
 /* Reads the id of a policy once: the agent may change it at any moment. */

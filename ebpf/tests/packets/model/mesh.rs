@@ -20,13 +20,13 @@ fn published(packet: &Packet) -> Option<u16> {
 
 /// A published task of this node, and whether it could not answer the client.
 fn target(at: u32, port: u16, proto: u8) -> Option<(u32, u32, bool)> {
-    let (device, lidx) = match at {
+    let (device, endpoint_index) = match at {
         at if at == addr(172, 31, 0, 3) => (TG, 3),
         at if at == addr(172, 31, 0, 4) => (BG, 4),
         _ => return None,
     };
     let known = port == 80 && (proto == TCP || proto == UDP);
-    known.then_some((device, lidx, device == BG && proto == UDP))
+    known.then_some((device, endpoint_index, device == BG && proto == UDP))
 }
 
 /// Returns the client address that the task can answer.
@@ -200,7 +200,9 @@ impl Model {
                     None if p.proto == TCP && p.has(16) && !is_multicast(p.to) => {
                         reset_to_node(frame, &p, from, vni)
                     }
-                    Some(Endpoint::Local { device, lidx }) => self.deliver(p, vni, device, lidx),
+                    Some(Endpoint::Local { device, endpoint_index }) => {
+                        self.deliver(p, vni, device, endpoint_index)
+                    }
                     None if vni == OVERLAY && (is_multicast(p.to) || p.to & 0xff == 0xff) => {
                         Verdict::send(Destination::Out(T), unchanged(&p))
                     }

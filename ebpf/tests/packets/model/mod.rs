@@ -163,8 +163,8 @@ fn forget(world: &World) {
     for key in world.maps.entries::<Frags>().unwrap().keys() {
         world.maps.delete::<Frags>(key).unwrap();
     }
-    for lidx in [1, 2, 3, 4, 5] {
-        world.maps.set::<Lflags>(&lidx, &0).unwrap();
+    for endpoint_index in [1, 2, 3, 4, 5] {
+        world.maps.set::<Lflags>(&endpoint_index, &0).unwrap();
     }
     world.maps.set::<BudgetMap>(&0, &Budget::default()).unwrap();
 }

@@ -25,7 +25,7 @@ pub(crate) const NARROW: usize = 1400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Endpoint {
-    Local { device: u32, lidx: u32 },
+    Local { device: u32, endpoint_index: u32 },
     Remote(u32),
     Vip,
     Gateway,
@@ -35,7 +35,7 @@ pub(crate) enum Endpoint {
 pub(crate) struct Attachment {
     pub vni: u32,
     pub addr: u32,
-    pub lidx: u32,
+    pub endpoint_index: u32,
     pub gateway: bool,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Backend {
 }
 
 pub(crate) fn attachment(device: u32) -> Option<Attachment> {
-    let (vni, addr, lidx) = match device {
+    let (vni, addr, endpoint_index) = match device {
         T => (OVERLAY, addr(10, 0, 1, 3), 1),
         B => (OVERLAY, addr(10, 0, 1, 4), 2),
         T2 => (OTHER, addr(10, 0, 1, 3), 5),
@@ -56,7 +56,7 @@ pub(crate) fn attachment(device: u32) -> Option<Attachment> {
         BG => (0, addr(172, 31, 0, 4), 4),
         _ => return None,
     };
-    Some(Attachment { vni, addr, lidx, gateway: vni == 0 })
+    Some(Attachment { vni, addr, endpoint_index, gateway: vni == 0 })
 }
 
 pub(crate) fn endpoint(vni: u32, at: u32) -> Option<Endpoint> {
@@ -64,10 +64,10 @@ pub(crate) fn endpoint(vni: u32, at: u32) -> Option<Endpoint> {
     Some(match (vni, last) {
         (OVERLAY, 1) => Endpoint::Gateway,
         (OVERLAY, 2) => Endpoint::Vip,
-        (OVERLAY, 3) => Endpoint::Local { device: T, lidx: 1 },
-        (OVERLAY, 4) => Endpoint::Local { device: B, lidx: 2 },
+        (OVERLAY, 3) => Endpoint::Local { device: T, endpoint_index: 1 },
+        (OVERLAY, 4) => Endpoint::Local { device: B, endpoint_index: 2 },
         (OVERLAY, 5) => Endpoint::Remote(1),
-        (OTHER, 3) => Endpoint::Local { device: T2, lidx: 5 },
+        (OTHER, 3) => Endpoint::Local { device: T2, endpoint_index: 5 },
         (OTHER, 4) => Endpoint::Remote(2),
         _ => return None,
     })

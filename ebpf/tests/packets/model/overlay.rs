@@ -106,7 +106,9 @@ impl Model {
             }
             None | Some(Endpoint::Gateway) => Verdict::drop(DROP_NO_ENDPOINT),
             Some(Endpoint::Vip) => self.call_vip(frame, packet, at),
-            Some(Endpoint::Local { device, lidx }) => self.deliver(packet, at.vni, device, lidx),
+            Some(Endpoint::Local { device, endpoint_index }) => {
+                self.deliver(packet, at.vni, device, endpoint_index)
+            }
             Some(Endpoint::Remote(node)) => {
                 let sent =
                     Verdict::send(Destination::Node { node, vni: at.vni }, unchanged(&packet));
@@ -120,10 +122,16 @@ impl Model {
     }
 
     /// Into a task; a reply of a VIP_AT's backend comes from the VIP_AT.
-    pub(crate) fn deliver(&mut self, packet: Packet, vni: u32, device: u32, lidx: u32) -> Verdict {
+    pub(crate) fn deliver(
+        &mut self,
+        packet: Packet,
+        vni: u32,
+        device: u32,
+        endpoint_index: u32,
+    ) -> Verdict {
         let mut known = packet;
         let as_it_is = Verdict::send(Destination::Task(device), unchanged(&packet));
-        if !self.flagged.contains(&lidx) || !self.ports_of_fragment(&mut known, vni) {
+        if !self.flagged.contains(&endpoint_index) || !self.ports_of_fragment(&mut known, vni) {
             return as_it_is;
         }
         let flow = known.flow;
@@ -163,7 +171,7 @@ impl Model {
             Length::Pieces => Some(COUNT_OUTER_FRAG),
             Length::Fits => None,
         };
-        self.flagged.insert(at.lidx);
+        self.flagged.insert(at.endpoint_index);
         let src = if half.hairpin { flow.dst } else { flow.src };
         let to = Tuple { src, dst: half.other.0, ..flow };
         match rewritten(&packet, to, packet.ttl) {
@@ -213,7 +221,7 @@ fn ask(packet: &Packet, at: &Attachment) -> Verdict {
     if !is_dns(packet, packet.flow.dport) {
         return Verdict::drop(DROP_RESOLVER_ONLY);
     }
-    let flow = Tuple { src: DNS_CLIENTS_AT + at.lidx, ..packet.flow };
+    let flow = Tuple { src: DNS_CLIENTS_AT + at.endpoint_index, ..packet.flow };
     let sent = Sent::Packet { from: flow.src, to: flow.dst, flow, ttl: packet.ttl };
     Verdict::send(Destination::Task(RESOLVER_IF), sent)
 }
