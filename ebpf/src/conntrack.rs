@@ -35,7 +35,7 @@ pub fn now_s() -> u32 {
     u32::try_from(seconds).unwrap_or(u32::MAX)
 }
 
-/// Returns the key of the flow's other entry, like `ct_pair` in `conntrack.h`.
+/// Returns the key of the flow's other entry, like `ct_pair` in `ct_entry.h`.
 #[must_use]
 pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
     // Key of a reply: from the rewritten destination to the client.
