@@ -35,6 +35,7 @@ struct abi_enums {
 	enum table_growth table_growth;
 	enum policy_bit policy_bit;
 	enum policy_limit policy_limit;
+	enum policy_mark policy_mark;
 	enum policy_peer policy_peer;
 	enum flow_side flow_side;
 	enum flow_verdict flow_verdict;

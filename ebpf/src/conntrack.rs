@@ -9,9 +9,12 @@ use std::collections::BTreeMap;
 use crate::abi::{
     CT_BACK_FWD, CT_BACK_REV, CT_CLIENT_FIN, CT_ENTRY_FWD, CT_ENTRY_REV, CT_HAIRPIN,
     CT_LOCAL_ENTRY, CT_RST, CT_SERVER_FIN, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue, EP_LOCAL, EpKey,
-    PolicyCtKey,
+    POLICY_HAS_TIMEOUT, PolicyCtKey, PolicyCtValue, PolicyOpenValue,
 };
-use crate::map::{Ct, CtNew, DnsClients, EpPolicies, Eps, Ipv6Clients, MapError, Maps, PolicyOpen};
+use crate::map::{
+    Ct, CtNew, DnsClients, EpPolicies, Eps, Ipv6Clients, Ipv6ClientsNew, MapError, Maps, PolicyCt,
+    PolicyOpen,
+};
 use crate::shares::{TCP, recount};
 
 /// Time that an entry stays after it has expired, because a BPF program may be refreshing it right
@@ -27,7 +30,7 @@ pub struct SweepResult {
     pub removed: usize,
 }
 
-/// Returns the present time of the clock for `expires` and `created`.
+/// Returns the present time of the clock for `expires`.
 #[must_use]
 pub fn now_s() -> u32 {
     let clock = nix::time::ClockId::CLOCK_MONOTONIC_COARSE;
@@ -119,7 +122,7 @@ pub const fn is_open(value: &CtValue, now_s: u32) -> bool {
 /// or is absent.
 #[must_use]
 pub fn expired(flows: &BTreeMap<CtKey, CtValue>, now_s: u32) -> Vec<CtKey> {
-    let over = |value: &CtValue| is_over(value, now_s);
+    let over = |value: &CtValue| is_over(value.expires, now_s);
     let other = |key: &CtKey, value: &CtValue| pair_of(key, value).and_then(|k| flows.get(&k));
     flows
         .iter()
@@ -128,38 +131,96 @@ pub fn expired(flows: &BTreeMap<CtKey, CtValue>, now_s: u32) -> Vec<CtKey> {
         .collect()
 }
 
-fn is_over(value: &CtValue, now_s: u32) -> bool {
-    value.expires.saturating_add(MARGIN_S) < now_s
+const fn is_over(expires: u32, now_s: u32) -> bool {
+    expires.saturating_add(MARGIN_S) < now_s
 }
 
-/// Removes established flows that have expired at `now_s`. Flows in `ct_new` need no removal: new
-/// entries replace the oldest ones.
+/// Removes the connections that have expired at `now_s` from the tables that never evict. The other
+/// tables need no removal: new entries replace the oldest ones.
+///
+/// An expired TCP connection moves to the table that evicts. It may only have been silent for longer
+/// than its timeout, and then continues as long as no other connection has needed its place.
 ///
 /// # Errors
-/// The map could not be read or written; entries that were removed before the error stay removed.
+/// A map could not be read or written; entries that were removed before the error stay removed.
 pub fn collect(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
+    let flows = collect_flows(maps, now_s)?;
+    let clients = collect_ipv6_clients(maps)?;
+    let connections = collect_policy_connections(maps, now_s)?;
+    Ok(SweepResult {
+        entries: flows.entries + connections.entries,
+        removed: flows.removed + clients + connections.removed,
+    })
+}
+
+fn collect_flows(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
     let flows = maps.entries::<Ct>()?;
     let mut removed = 0;
     for key in expired(&flows, now_s) {
         // A packet may have refreshed the entry since, because reading a large table takes a while.
-        let still = maps.get::<Ct>(&key)?.is_some_and(|value| is_over(&value, now_s));
-        removed += usize::from(still && maps.delete::<Ct>(&key)?);
-    }
-    // The programs remove the clients of flows that close, but not of flows that expire.
-    for key in maps.entries::<Ipv6Clients>()?.keys() {
-        if maps.get::<Ct>(key)?.is_none() {
-            removed += usize::from(maps.delete::<Ipv6Clients>(key)?);
+        let Some(flow) = maps.get::<Ct>(&key)?.filter(|flow| is_over(flow.expires, now_s)) else {
+            continue;
+        };
+        // This also replaces the flow's first copy, which would look established for hours.
+        if key.proto == TCP {
+            maps.set::<CtNew>(&key, &flow)?;
         }
+        removed += usize::from(maps.delete::<Ct>(&key)?);
     }
     recount::<Ct>(maps)?;
+    Ok(SweepResult { entries: flows.len(), removed })
+}
+
+/// Lets the addresses of IPv6 clients follow their flows out of `ct_open`, and returns their number.
+fn collect_ipv6_clients(maps: &Maps) -> Result<usize, MapError> {
+    let mut removed = 0;
+    for (key, client) in maps.entries::<Ipv6Clients>()? {
+        if maps.get::<Ct>(&key)?.is_some() {
+            continue;
+        }
+        // The programs remove the entry themselves when another client gets the key.
+        if key.proto == TCP && maps.get::<Ipv6Clients>(&key)? == Some(client) {
+            maps.set::<Ipv6ClientsNew>(&key, &client)?;
+        }
+        removed += usize::from(maps.delete::<Ipv6Clients>(&key)?);
+    }
+    Ok(removed)
+}
+
+fn collect_policy_connections(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
     let open = maps.entries::<PolicyOpen>()?;
+    let mut removed = 0;
     for (key, connection) in &open {
-        let has_ended =
-            if key.proto == TCP { !has_both_tasks(maps, key)? } else { connection.expires < now_s };
+        let has_ended = if key.proto == TCP {
+            !has_both_tasks(maps, key)? || release_silent(maps, key, connection, now_s)?
+        } else {
+            connection.expires < now_s
+        };
         removed += usize::from(has_ended && maps.delete::<PolicyOpen>(key)?);
     }
     recount::<PolicyOpen>(maps)?;
-    Ok(SweepResult { entries: flows.len() + open.len(), removed })
+    Ok(SweepResult { entries: open.len(), removed })
+}
+
+/// Returns true if a TCP connection has expired, after making sure that `policy_ct` knows its direction.
+fn release_silent(
+    maps: &Maps,
+    key: &PolicyCtKey,
+    connection: &PolicyOpenValue,
+    now_s: u32,
+) -> Result<bool, MapError> {
+    // An entry of an earlier version has no timeout until its next segment.
+    let has_expired = |open: &PolicyOpenValue| {
+        open.expires & POLICY_HAS_TIMEOUT != 0 && is_over(open.expires & !POLICY_HAS_TIMEOUT, now_s)
+    };
+    if !has_expired(connection) || !maps.get::<PolicyOpen>(key)?.as_ref().is_some_and(has_expired) {
+        return Ok(false);
+    }
+    if maps.get::<PolicyCt>(key)?.is_none() {
+        let direction = PolicyCtValue { side: connection.side, ..PolicyCtValue::default() };
+        maps.set::<PolicyCt>(key, &direction)?;
+    }
+    Ok(true)
 }
 
 /// True while the endpoints of a connection on an overlay belong to the same tasks.

@@ -456,7 +456,7 @@ mod tests {
         }
         assert_eq!(
             (FLOW_LAYOUT_ID, hash.text().as_str()),
-            ("2124654716e42aa4", "55ff355b3db464ef"),
+            ("2124654716e42aa4", "17954554edbf4447"),
             "After a rename, update the second value. Any other change needs a new FLOW_LAYOUT_ID, \
              and an upgrade then ends open connections."
         );

@@ -101,9 +101,12 @@ impl Btf {
         found.unwrap_or_else(|| panic!("{name} is not in the object's BTF"))
     }
 
-    /// Name, byte offset and type of each member.
+    /// Name, byte offset and type of each member. An anonymous union has the name of its first member.
     fn members(&self, ty: &Type) -> Vec<(String, usize, u32)> {
-        let member = |m: &[u32]| (self.string(m[0]), m[2] as usize / 8, m[1]);
+        let member = |words: &[u32]| {
+            let name = if words[0] == 0 { self.get(words[1]).extra[0] } else { words[0] };
+            (self.string(name), words[2] as usize / 8, words[1])
+        };
         ty.extra.chunks(3).map(member).collect()
     }
 

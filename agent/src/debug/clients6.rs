@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD, CT_HAS_ACK};
+use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD, CT_OTHER, CT_TCP_NEW, CT_UNCONFIRMED};
 use swarmnet_ebpf::alias::is_client6_alias;
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Aliases, Ct, CtNew, Ipv6Clients, Ipv6ClientsNew};
@@ -11,6 +11,7 @@ use swarmnet_model::diagnostics::query::Ipv6Client;
 
 use super::DebugError;
 use super::evidence::Evidence;
+use crate::netlink::diag_message::TCP;
 
 /// Returns the clients with this alias or IPv6 address.
 ///
@@ -31,10 +32,9 @@ pub fn of(evidence: &Evidence, wanted: IpAddr) -> Result<Vec<Ipv6Client>, DebugE
     for (key, client6) in flows.filter(|(key, client6)| is_wanted(key.src, client6.src)) {
         let flow = maps.get::<Ct>(&key)?.or(maps.get::<CtNew>(&key)?);
         let last = last_start.entry((key.src, client6.src)).or_default();
-        *last = flow
-            .filter(|flow| flow.flags & CT_HAS_ACK == 0)
-            .map(|flow| flow.created_or_ack)
-            .max(*last);
+        let timeout = if key.proto == TCP { CT_TCP_NEW } else { CT_OTHER };
+        let unconfirmed = flow.filter(|flow| flow.flags & CT_UNCONFIRMED != 0);
+        *last = unconfirmed.map(|flow| flow.expires.saturating_sub(timeout)).max(*last);
     }
     let client6 = |((alias, addr), start): ((Be32, Be128), Option<u32>)| Ipv6Client {
         alias: alias.addr(),

@@ -137,7 +137,6 @@ fn backends(
             flags: abi::CT_SEEN_REPLY | if backend.node == 0 { abi::CT_LOCAL_ENTRY } else { 0 },
             // The client's first packet changes this time, and so makes the entry for replies.
             expires: now + abi::CT_TCP_ESTABLISHED - 1,
-            created_or_ack: now,
             ..CtValue::default()
         };
         flows.insert((*node, backend.addr), flow);

@@ -20,11 +20,11 @@ enum ct_dir {
 
 enum ct_flag {
 	CT_SEEN_REPLY = 1,
-	CT_CLIENT_FIN = 2, /* from the client */
-	CT_SERVER_FIN = 4, /* from the backend */
+	CT_CLIENT_FIN = 2,
+	CT_SERVER_FIN = 4,
 	CT_RST = 8,
 	CT_HAIRPIN = 16,
-	CT_CLIENT_REWRITTEN = 32,   /* new_client_addr:new_client_port differ from the packet the client sent */
+	CT_CLIENT_REWRITTEN = 32, /* the backend sees another address or port than the client has */
 	CT_LOCAL_ENTRY = 64, /* BACK_REV: this node is the entry node */
 	CT_TO_HOST = 128,    /* the client is a process of this host */
 	CT_TO_TASK = 256,    /* the client is a task of this node */
@@ -32,19 +32,30 @@ enum ct_flag {
 	CT_SAME_HOP = 1024,    /* the routes lead elsewhere: replies go to the hop that the client uses */
 };
 
-/* Further flags of a flow. Earlier versions ignore them, so they are no part of the flow tables' hash. */
+/*
+ * Further flags of a flow. Earlier versions share the tables, and ignore these flags. So each flag is
+ * defined such that a flow of an earlier version works without it.
+ */
 enum ct_path {
-	CT_NETFILTER = 2048,   /* the flow passes the host's firewall */
-	CT_TARGET_PORT = 4096, /* conntrack has translated the published port to the target port */
-	CT_HAS_ACK = 8192,     /* ENTRY_FWD: see `created_or_ack` */
+	CT_NETFILTER = 2048,       /* the flow passes the host's firewall */
+	CT_TARGET_PORT = 4096,     /* conntrack has translated the published port to the target port */
+	CT_HAS_ACK = 8192,         /* `last_ack` of this entry is valid */
+	CT_UNCONFIRMED = 16384,    /* the client has not yet shown that it receives the server's packets */
+	CT_UNACKNOWLEDGED = 32768, /* the last segment had data, which its receiver has not acknowledged */
 };
 
-enum ct_timeout { /* seconds */
-	CT_TCP_ESTABLISHED = 21600,
-	CT_TCP_NEW = 60,
-	CT_TCP_CLOSING = 65, /* TIME_WAIT lasts 60 s, and the kernel ends it up to 4 s late */
-	CT_OTHER = 120, /* minimum of RFC 4787, REQ-5 */
-	CT_REQUEST = 30, /* of CT_OTHER: after this time, the ports of a single request may be reused, as in Linux */
+/*
+ * Seconds for which a flow stays after its last packet, by its state (lib/ct_state.h). The comments have the
+ * corresponding states of Linux's nf_conntrack_proto_tcp.c, with their timeouts.
+ */
+enum ct_timeout {
+	CT_TCP_NEW = 60,             /* SYN_SENT 120, SYN_RECV 60; a later SYN creates the same flow again */
+	CT_TCP_ESTABLISHED = 21600,  /* ESTABLISHED 432,000; TCP's keepalives begin after 7,200 */
+	CT_TCP_UNACKNOWLEDGED = 300, /* UNACK 300, RETRANS 300 */
+	CT_TCP_HALF_CLOSED = 120,    /* FIN_WAIT 120, CLOSE_WAIT 60 */
+	CT_TCP_CLOSING = 65,         /* LAST_ACK 30, TIME_WAIT 120, CLOSE 10; a socket's TIME_WAIT lasts up to 64 */
+	CT_OTHER = 120,              /* UDP and others; the minimum of RFC 4787, REQ-5 */
+	CT_REQUEST = 30,             /* part of CT_OTHER after which the ports of a single request may be reused */
 	CT_ICMP = 30,
 };
 
@@ -68,15 +79,10 @@ struct ct_key {
 SWN_SIZE(ct_key, 24);
 
 /*
- * Meaning of new_server_addr:new_server_port / new_client_addr:new_client_port per direction (ct_pair() derives the other half):
- *   VIP_FWD    x = backend                c unused
- *   VIP_REV    x = VIP                    c unused
- *   VIP_FWD in VNI_HOST: a connection of the host's stack with a published port; x, c, be unused
- *   ENTRY_FWD  x = gateway address:port   c = client as the backend sees it
- *   ENTRY_REV, BACK_REV|LOCAL_ENTRY
- *              x = published address:port c = client as it called us
- *   BACK_FWD   x = gateway address:port   c = client as the task sees it
- *   BACK_REV   x unused                   c = client as the entry node sent it; node = entry node
+ * The `new_` fields are the addresses and ports that a packet with this key gets: for the server, the backend's
+ * in the forward direction and the called ones in the reverse direction. Fields that a direction never
+ * rewrites are zero: all but `new_server_addr` for a VIP, and the server's in BACK_REV without CT_LOCAL_ENTRY.
+ * VIP_FWD in VNI_HOST is a connection of the host's stack (lib/host_sockets.h), and has only flags and expiry.
  */
 struct ct_val {
 	__u32 backend_id;
@@ -85,12 +91,15 @@ struct ct_val {
 	__be32 new_client_addr;
 	__be16 new_server_port;
 	__be16 new_client_port;
-	__u32 node;
+	__u32 node;    /* the other node of a flow through the mesh; 0: none */
 	__u32 ifindex; /* device towards the client */
 	__u8 mac[6];   /* next hop towards the client */
 	__u16 flags;   /* enum ct_flag, enum ct_path */
 	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE */
-	__u32 created_or_ack; /* with CT_HAS_ACK the client's last acknowledgement number, in network order */
+	union {
+		__be32 last_ack;     /* with CT_HAS_ACK: acknowledgement number of the last segment with this key */
+		__be32 expected_ack; /* reverse entry with CT_UNCONFIRMED: the number that confirms the flow, or 0 */
+	};
 };
 SWN_SIZE(ct_val, 44);
 

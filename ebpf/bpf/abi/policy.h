@@ -102,16 +102,31 @@ struct policy_ct_key { /* connection as an endpoint of this node sees it */
 };
 SWN_SIZE(policy_ct_key, 20);
 
+/*
+ * Bits that mark the state and the timeout of a TCP connection as valid. Earlier versions share the tables, and
+ * write a plain second into the same words.
+ */
+enum policy_mark {
+	POLICY_HAS_STATE = 1 << 15,   /* in `policy_ct.tcp.renewed` */
+	POLICY_HAS_TIMEOUT = 1 << 30, /* in `policy_open.expires` */
+};
+
 struct policy_ct {
 	__u64 allowed_by; /* policy and caller at the last successful look-up of the rules */
 	__u32 side;       /* enum flow_side */
-	__u32 expires;    /* seconds; for TCP, 0 after the handshake */
+	union {
+		__u32 expires; /* not TCP: seconds, CLOCK_MONOTONIC_COARSE */
+		struct {
+			__u16 flags;   /* as in `ct_val` */
+			__u16 renewed; /* low bits of the second in which `policy_open` was last renewed */
+		} tcp;
+	};
 };
 SWN_SIZE(policy_ct, 16);
 
 struct policy_open { /* established connection of an endpoint with a policy */
 	__u32 side;    /* enum flow_side */
-	__u32 expires; /* seconds; not for TCP */
+	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE; for TCP, only with POLICY_HAS_TIMEOUT */
 	__u32 share;   /* index in `policy_shares` */
 };
 SWN_SIZE(policy_open, 12);

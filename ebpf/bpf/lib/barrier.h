@@ -8,6 +8,9 @@
 /* Compiler barrier for a variable: the optimizer forgets all that it knows about the value. */
 #define BARRIER(variable) asm volatile("" : "+r"(variable))
 
+/* Keeps a struct in one piece on the stack. Otherwise clang may give each of its fields eight bytes there. */
+#define KEEP_WHOLE(variable) asm volatile("" : : "r"(&(variable)) : "memory")
+
 /*
  * True if a number is within the bounds; the verifier then knows them, too. A variable length or index
  * needs this check just before its use. Without it, clang may test a copy, or 32 bits, or `n - min`, or nothing.

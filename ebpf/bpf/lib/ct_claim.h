@@ -50,7 +50,7 @@ CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
 	if (old && old->expires >= now_s()) {
 		same = ct_same_flow(old, &copy->val);
 		if (how & CLAIM_STREAM && (same || ct_changed_entry_node(old, &copy->val)))
-			copy->val.flags |= old->flags & CT_STATE;
+			copy->val.flags = ct_with_state_of(copy->val.flags, old->flags);
 		else if (!same &&
 			 !(how & CLAIM_CLOSED && (ct_is_closed(old) || ct_is_idle_request(&copy->key, old))))
 			return DROP_CT_COLLISION;

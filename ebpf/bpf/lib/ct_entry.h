@@ -74,7 +74,7 @@ static __always_inline int same_key(const struct ct_key *a, const struct ct_key 
 		 (a->dir ^ b->dir));
 }
 
-/* Writes the key of the flow's other entry; bpf/abi has the table. */
+/* Writes the key of the flow's other entry. */
 static __always_inline void fill_pair(const struct ct_key *k, const struct ct_val *v, struct ct_key *out)
 {
 	*out = *k;
@@ -127,13 +127,15 @@ CHECKED_ONCE int ct_is_paired_with(const struct ct_key *k, const struct ct_val *
 	return same_key(&named, other);
 }
 
-/* Writes the value of the flow's other entry; bpf/abi has the table. */
+/* Writes the value of the flow's other entry, without an acknowledgement number: each direction has its own. */
 static __always_inline void ct_mirror(const struct ct_key *k, const struct ct_val *v,
 				      struct ct_val *out)
 {
 	int back = k->dir == CT_VIP_REV || k->dir == CT_ENTRY_REV || k->dir == CT_BACK_REV;
 
 	*out = *v;
+	out->flags &= ~CT_HAS_ACK;
+	out->last_ack = 0;
 	if (v->flags & CT_HAIRPIN) {
 		out->flags ^= CT_HAIRPIN_BACK;
 		return;

@@ -26,6 +26,14 @@ static __always_inline int charge_stack_share(const struct ct_flow *flow)
 	return used && (!(flow->val.flags & CT_SEEN_REPLY) || *used < UNCONFIRMED_MAX) && charge_share(&ct_shares, share, 1);
 }
 
+/* Returns the state of such a connection. The programs see only one direction, so a single FIN closes it. */
+static __always_inline enum ct_state state_of_stack(__u32 flags, __u32 tcp)
+{
+	if (flags & CT_RST)
+		return CT_STATE_CLOSED;
+	return tcp & TCP_SYN ? CT_STATE_NEW : CT_STATE_ESTABLISHED;
+}
+
 /*
  * Updates the entry of a connection of the host's stack for one of its packets; returns 0 if there is
  * none. `inbound` is the tuple towards the published port. Only a packet that `opens` makes an entry.
@@ -53,7 +61,7 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 	v = &flow->val;
 	*v = (struct ct_val){};
 	v->flags = (known ? known->flags : 0) | (tcp & (TCP_FIN | TCP_RST) ? CT_RST : 0);
-	v->expires = now_s() + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
+	v->expires = now_s() + ct_timeout(inbound->proto, state_of_stack(v->flags, tcp));
 	if (!known) {
 		v->flags |= opens == OPENS_UNCONFIRMED ? CT_SEEN_REPLY : 0;
 		table_update(ct_new, &flow->key, v, BPF_ANY);

@@ -148,13 +148,13 @@ static __noinline int entry_learn(struct __sk_buff *skb, const struct ct_key *k,
 	return 0;
 }
 
-/* Keeps a client's acknowledgement number. Only a reset with this number passes the client's firewall and NAT. */
-static __always_inline void note_ack(struct __sk_buff *skb, const struct pkt *p, struct ct_val *v)
+/* Fills the rewrite of a client's packet from the forward entry of its flow. */
+static __always_inline void fill_forward_rewrite(struct xlate *x, const struct ct_val *v)
 {
-	if (!(p->tcp & TCP_ACK))
-		return;
-	bpf_skb_load_bytes(skb, p->l4 + offsetof(struct tcphdr, ack_seq), &v->created_or_ack, sizeof(__u32));
-	ct_add_flags(v, CT_HAS_ACK);
+	x->saddr = v->new_client_addr;
+	x->sport = v->new_client_port;
+	x->daddr = v->new_server_addr;
+	x->dport = v->new_server_port;
 }
 
 /*
@@ -196,14 +196,10 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
 	hop_of_backend(h, b);
+	fill_forward_rewrite(x, v);
 	rc = p->err ? 0 : entry_learn(skb, &k, v, e);
 	if (rc)
 		return rc;
-	note_ack(skb, p, v);
-	x->saddr = v->new_client_addr;
-	x->sport = v->new_client_port;
-	x->daddr = v->new_server_addr;
-	x->dport = v->new_server_port;
 	ct_update(&k, v, p, 0);
 	return 0;
 }
@@ -247,6 +243,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	}
 	if (rc)
 		DROP(rc);
+	KEEP_WHOLE(h);
 	count_svc(skb, e->service_index);
 	probe_nodes(skb, p, h.node);
 	if (h.node) /* clients outside get no ICMP error: their packet is delivered whole */
@@ -418,10 +415,7 @@ CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, s
 	}
 	if (!v)
 		return DROP_CT_FULL;
-	x->saddr = v->new_client_addr;
-	x->sport = v->new_client_port;
-	x->daddr = v->new_server_addr;
-	x->dport = v->new_server_port;
+	fill_forward_rewrite(x, v);
 	ct_update(&k, v, p, 0);
 	return 0;
 }

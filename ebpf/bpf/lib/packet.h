@@ -64,10 +64,17 @@ struct pkt {
 	__be32 src, dst;     /* of the flow */
 	__be32 osrc, odst;   /* of the packet itself */
 	__be16 sport, dport; /* ICMP echo: the identifier in both */
+	__be32 seq;          /* TCP */
+	union {
+		__be32 ack;  /* TCP */
+		struct {
+			__u16 in3, in4; /* ICMP error: offsets of the quoted headers */
+		};
+	};
+	__u16 data_len;      /* TCP: bytes after the header */
 	__be16 id;
 	__u16 l4;            /* offset of the L4 header in the frame */
 	__u16 len;           /* IP total length */
-	__u16 in3, in4;      /* ICMP error: offsets of the quoted headers */
 	__u16 random;        /* for the samples of all counters; set only where a packet is counted */
 	__u8 proto;          /* of the flow */
 	__u8 tcp;            /* TCP flags */
@@ -189,12 +196,23 @@ static __always_inline int parse_ip(struct __sk_buff *skb, __u32 off, struct pkt
 	return 0;
 }
 
-/* Start of an L4 header: its ports, and for TCP all up to the flags. */
+/* Start of an L4 header: its ports, and for TCP all up to the window. */
 struct l4_start {
 	__be16 sport, dport;
-	__u8 unused[9];
+	__be32 seq, ack;
+	__u8 data_offset; /* the upper four bits are the length of the header in words */
 	__u8 tcp;
+	__be16 window;
 };
+
+/* Fills the TCP fields of a packet whose lengths are known. */
+static __always_inline void read_tcp(struct pkt *p, const struct l4_start *head)
+{
+	p->tcp = head->tcp;
+	p->seq = head->seq;
+	p->ack = head->ack;
+	p->data_len = p->len - 4 * (p->ihl + (head->data_offset >> 4));
+}
 
 enum { NO_ICMP = -1, CUT_OFF = -2 };
 
@@ -221,8 +239,8 @@ static __always_inline int parse_ports(struct __sk_buff *skb, struct pkt *p)
 		return NO_ICMP;
 	/* The quote in an ICMP error may end before the flags. */
 	if (p->proto == IPPROTO_TCP && !bpf_skb_load_bytes(skb, p->l4, &head, sizeof(head)))
-		p->tcp = head.tcp;
-	else if (bpf_skb_load_bytes(skb, p->l4, &head, offsetof(struct l4_start, unused)))
+		read_tcp(p, &head);
+	else if (bpf_skb_load_bytes(skb, p->l4, &head, offsetof(struct l4_start, seq)))
 		return CUT_OFF;
 	p->sport = head.sport;
 	p->dport = head.dport;

@@ -27,7 +27,7 @@ static __always_inline int opens_or_resets(struct __sk_buff *skb, __u32 l4, __u8
 	if (proto != IPPROTO_UDP && proto != IPPROTO_SCTP)
 		return 0;
 	c = the_conf();
-	return c && !load_from_ip(skb, l4, head, offsetof(struct l4_start, unused)) && head->dport != c->vxlan_port;
+	return c && !load_from_ip(skb, l4, head, offsetof(struct l4_start, seq)) && head->dport != c->vxlan_port;
 }
 
 /* Handles a packet from a published port at the address `own`. */

@@ -14,12 +14,15 @@ abi_enums! {
         CT_CLIENT_REWRITTEN = 32, CT_LOCAL_ENTRY = 64, CT_TO_HOST = 128, CT_TO_TASK = 256,
         CT_HAIRPIN_BACK = 512, CT_SAME_HOP = 1024,
     }
-    "ct_path" as u16 { CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, CT_HAS_ACK = 8192, }
+    "ct_path" as u16 {
+        CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, CT_HAS_ACK = 8192, CT_UNCONFIRMED = 16384,
+        CT_UNACKNOWLEDGED = 32768,
+    }
     "share_rule" as u32 { SHARE_OWNERS = 1024, SHARE_TCP_HALVES = 16, SHARE_OTHER_HALVES = 1, }
     "table_growth" as u32 { OUTER_MAIN = 0, OUTER_SMALL = 1, INSERTS_PER_REPORT = 64, }
     "ct_timeout" as u32 {
-        CT_TCP_ESTABLISHED = 21600, CT_TCP_NEW = 60, CT_TCP_CLOSING = 65, CT_OTHER = 120,
-        CT_REQUEST = 30, CT_ICMP = 30,
+        CT_TCP_NEW = 60, CT_TCP_ESTABLISHED = 21600, CT_TCP_UNACKNOWLEDGED = 300,
+        CT_TCP_HALF_CLOSED = 120, CT_TCP_CLOSING = 65, CT_OTHER = 120, CT_REQUEST = 30, CT_ICMP = 30,
     }
 }
 
@@ -45,19 +48,19 @@ abi_structs! {
         /// 1 if the flow is IPv6 on an overlay; the addresses are then the IPv4 twins.
         is_ipv6: u16,
     }
-    /// Value of map `ct_open`; the meaning of x and c per direction is in `bpf/abi/conntrack.h`.
+    /// Value of map `ct_open`; `bpf/abi/conntrack.h` says which fields each direction uses.
     CtValue = "ct_val" {
         /// Backend id.
         backend_id: u32,
         /// Service index.
         service_index: u32,
-        /// Address the packet is rewritten to or from.
+        /// Address of the server after the translation.
         new_server_addr: Be32,
-        /// Client address.
+        /// Address of the client after the translation.
         new_client_addr: Be32,
-        /// Port the packet is rewritten to or from.
+        /// Port of the server after the translation.
         new_server_port: Be16,
-        /// Client port.
+        /// Port of the client after the translation.
         new_client_port: Be16,
         /// Node index.
         node: u32,
@@ -69,8 +72,8 @@ abi_structs! {
         flags: u16,
         /// Seconds of `CLOCK_MONOTONIC_COARSE`.
         expires: u32,
-        /// Second of the first packet; with `CT_HAS_ACK` the client's last acknowledgement number, in network order.
-        created_or_ack: u32,
+        /// With `CT_HAS_ACK`, the last acknowledgement number of this direction, in network order.
+        last_ack: u32,
     }
     /// Key of map `frags`.
     FragKey = "frag_key" {

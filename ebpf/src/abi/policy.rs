@@ -8,6 +8,7 @@ use crate::plain::{Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_
 
 abi_enums! {
     "policy_bit" as u64 { POLICY_AUDIT = 1, }
+    "policy_mark" as u32 { POLICY_HAS_STATE = 1 << 15, POLICY_HAS_TIMEOUT = 1 << 30, }
     "policy_peer" as u64 { PEER_INTERNET = 1, PEER_ANYBODY = 2, }
     "policy_limit" as u8 { POLICY_OF_NODES = 1, PORT_SHIFT_STEP = 4, RESOLVED_PEERS = 8, }
     "flow_side" as u8 { FLOW_CALLEE = 0, FLOW_CALLER = 1, FLOW_EGRESS = 2, }
@@ -112,14 +113,14 @@ abi_structs! {
         allowed_by: u64,
         /// `FLOW_CALLEE` or `FLOW_CALLER`.
         side: u32,
-        /// Second of the end; for TCP, 0 after the handshake.
+        /// Second of the end. For TCP, the programs keep the state of the connection here.
         expires: u32,
     }
     /// Value of map `policy_open`.
     PolicyOpenValue = "policy_open" {
         /// `FLOW_CALLEE` or `FLOW_CALLER`.
         side: u32,
-        /// Second of the end; not for TCP.
+        /// Second of the end; for TCP, only with `POLICY_HAS_TIMEOUT`.
         expires: u32,
         /// Index in map `policy_shares`.
         share: u32,

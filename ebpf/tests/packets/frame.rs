@@ -1,7 +1,7 @@
 //! Frames as text, both ways: `tcp 10.0.1.3:4000 > 10.0.1.4:80 S ttl=64`.
 //!
 //! Rendering verifies every checksum by recomputing it and says `BAD-…-SUM` where one is wrong.
-//! Options when building: `ttl=`, `len=` (payload), `id=` (IP id, and echo identifier), `df`,
+//! Options when building: `ttl=`, `len=` (payload), `seq=`, `ack=`, `id=` (IP id, and echo identifier), `df`,
 //! `frag=first|later|last|overlap`, `opts` and `opts=N` (words of IP options), `mtu=` (of needfrag),
 //! `cut=N` (the frame ends N bytes after the Ethernet header), `iplen=N` (the total length it
 //! claims), `badsum`, `badipsum`, `zerosum`. An ICMP error quotes a packet:
@@ -10,6 +10,8 @@
 use std::net::Ipv4Addr;
 
 const IP: usize = 14;
+/// Without `seq=` and `ack=`, every segment ends at this number and acknowledges it.
+pub(crate) const USUAL_ACK: u32 = 1_000_000;
 
 /// Returns the ones' complement sum, as in the IP header.
 pub(crate) fn checksum(chunks: &[&[u8]]) -> u16 {
@@ -36,6 +38,8 @@ struct Options {
     len: usize,
     id: u16,
     flags: u8,
+    seq: Option<u32>,
+    ack: Option<u32>,
     fragment: u16,
     option_words: usize,
     mtu: u16,
@@ -53,6 +57,8 @@ fn options(tokens: &[&str]) -> Options {
             Some(("ttl", v)) => o.ttl = v.parse().unwrap(),
             Some(("len", v)) => o.len = v.parse().unwrap(),
             Some(("id", v)) => o.id = v.parse().unwrap(),
+            Some(("seq", v)) => o.seq = Some(v.parse().unwrap()),
+            Some(("ack", v)) => o.ack = Some(v.parse().unwrap()),
             Some(("mtu", v)) => o.mtu = v.parse().unwrap(),
             Some(("opts", v)) => o.option_words = v.parse().unwrap(),
             Some(("cut", v)) => o.cut = Some(v.parse().unwrap()),
@@ -129,8 +135,11 @@ pub(crate) fn packet(text: &str) -> Vec<u8> {
     let id = o.id.to_be_bytes();
     let (proto, mut l4, sum_at) = match t[0] {
         "tcp" => {
-            let fixed = [0, 0, 0, 9, 0, 0, 0, 5, 0x50, o.flags, 0xff, 0xff, 0, 0, 0, 0];
-            (6, [&ports[..], &fixed, &payload].concat(), Some(16))
+            let used = o.len as u32 + u32::from(o.flags & (flag(b'S') | flag(b'F')) != 0);
+            let seq = o.seq.unwrap_or(USUAL_ACK - used).to_be_bytes();
+            let ack = o.ack.unwrap_or(USUAL_ACK).to_be_bytes();
+            let fixed = [0x50, o.flags, 0xff, 0xff, 0, 0, 0, 0];
+            (6, [&ports[..], &seq, &ack, &fixed, &payload].concat(), Some(16))
         }
         "udp" => {
             let len = (8 + o.len as u16).to_be_bytes();

@@ -87,7 +87,7 @@ pub(crate) fn visit(world: &World, packet: &[u8]) -> String {
 }
 
 /// Sends a packet of the task, in which `ALIAS` is the client; returns the IPv6 packet that leaves.
-fn reply(world: &World, text: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn reply(world: &World, text: &str) -> Result<Vec<u8>, String> {
     let text = text.replace("ALIAS", &ALIAS.to_string());
     let frame = run(world, "bg", &frame::packet(&text))?;
     assert_eq!(frame[12..14], [0x86, 0xdd]);

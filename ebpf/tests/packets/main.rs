@@ -19,6 +19,7 @@ mod internet;
 mod ipv6;
 #[path = "../common/left_out.rs"]
 mod left_out;
+mod lifetime;
 mod local_bridge;
 mod malformed;
 mod mesh;

@@ -18,12 +18,12 @@ const CLOSE_BY_1: &str = "
 ";
 const SYN_BY_2: &str = "net 2 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S";
 
-/// Flows without their times.
+/// Flows without their times, and without the state of their acknowledgements.
 fn halves(world: &World) -> Vec<(CtKey, CtValue)> {
     let timeless = |value: CtValue| CtValue {
         expires: 0,
-        created_or_ack: 0,
-        flags: value.flags & !CT_HAS_ACK,
+        last_ack: 0,
+        flags: value.flags & !(CT_HAS_ACK | CT_UNACKNOWLEDGED),
         ..value
     };
     world.flows().into_iter().map(|(key, value)| (key, timeless(value))).collect()
@@ -255,7 +255,7 @@ fn a_syn_inherits_nothing_of_the_flow_before() {
     world.check(OPEN_BY_1);
     world.check("bg: tcp 172.31.0.4:80 > 10.20.20.50:4000 FA => node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.50:4000 FA");
     world.check("net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S");
-    assert!(world.flows().values().all(|v| v.flags == 0), "{:#?}", world.flows());
+    assert!(world.flows().values().all(|v| v.flags == CT_UNCONFIRMED), "{:#?}", world.flows());
 }
 
 #[test]

@@ -259,7 +259,7 @@ fn a_hairpin_lives_as_long_as_any_other_connection() {
     world.step("t: tcp 10.0.1.3:4000 > 10.0.1.2:80 A");
     assert_eq!(left(&world), [21_600, 21_600]);
     world.step("t: tcp 10.0.1.3:4000 > 10.0.1.2:80 FA");
-    assert_eq!(left(&world), [21_600, 21_600]);
+    assert_eq!(left(&world), [120, 120]);
     world.step("t: tcp 10.0.1.3:80 > 10.0.1.2:4000 FA");
     assert_eq!(left(&world), [70, 70], "longer than TIME_WAIT");
     // A new connection from the same port chooses again, and nothing of the old one is left.

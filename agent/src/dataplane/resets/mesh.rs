@@ -57,5 +57,5 @@ pub(super) fn segments(flow: &CtValue) -> impl Iterator<Item = Vec<u8>> {
     ]
     .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
     let keepalive = (flow.flags & CT_HAS_ACK == 0).then(|| empty_ack(task, client));
-    keepalive.into_iter().chain([reset(task, client, u32::from_be(flow.created_or_ack))])
+    keepalive.into_iter().chain([reset(task, client, u32::from_be(flow.last_ack))])
 }

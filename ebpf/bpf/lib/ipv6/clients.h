@@ -1,10 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/*
- * clients.h: real addresses of the flows of IPv6 clients (path `ingress6`).
- *
- * Like its flow, a client begins in a table that evicts (`visitors_new`), and is in `visitors` while
- * the flow is established. So a flood from forged addresses evicts no connected client.
- */
+/* clients.h: records and finds the real addresses of the flows of IPv6 clients (path `ingress6`). */
 #ifndef SWN_CLIENTS_H
 #define SWN_CLIENTS_H
 
@@ -22,43 +17,6 @@ static __always_inline struct client6 *find_client6(const struct ct_key *k)
 static __always_inline int same_client6(const struct client6 *a, const struct client6 *b)
 {
 	return same_addr6(&a->src, &b->src) && same_addr6(&a->dst, &b->dst);
-}
-
-enum client6_step {
-	CLIENT6_WAITS,   /* a reply, or a packet that needs no earlier reply */
-	CLIENT6_GOES_ON, /* establishes the flow, if the backend has answered */
-	CLIENT6_RESETS,
-};
-
-/* Moves a client to the table for the state of its flow. */
-CHECKED_ONCE int keep_client6(const struct ct_key *k, const struct client6 *v, __u32 step)
-{
-	struct aliased last;
-	struct ct_val *flow;
-	struct client6 ends;
-	struct ct_key key;
-	int is_open;
-
-	if (!k || !v)
-		return 0;
-	key = *k;
-	ends = *v;
-	flow = ct_find(&key);
-	is_open = flow && !ct_is_closed(flow) && step != CLIENT6_RESETS;
-	if (table_lookup(visitors, &key)) {
-		if (is_open)
-			return 0;
-		table_update(visitors_new, &key, &ends, BPF_ANY);
-		table_delete(visitors, &key);
-	} else if (is_open && step == CLIENT6_GOES_ON && flow->flags & CT_SEEN_REPLY) {
-		last.addr = ends.src;
-		last.time = now_s();
-		if (key.proto == IPPROTO_TCP || table_lookup(ct_open, &key)) /* datagrams only within their share */
-			table_update(visitors, &key, &ends, BPF_ANY);
-		if (key.dir == CT_ENTRY_FWD)
-			table_update(aliases, &key.src, &last, BPF_ANY);
-	}
-	return 0;
 }
 
 /*

@@ -80,13 +80,6 @@ static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct 
 	return TRANSLATED;
 }
 
-static __always_inline __u32 step_of(const struct pkt6 *p)
-{
-	if (p->tcp & TCP_RST)
-		return CLIENT6_RESETS;
-	return p->proto != IPPROTO_TCP || p->tcp & TCP_ACK ? CLIENT6_GOES_ON : CLIENT6_WAITS;
-}
-
 /* True if a packet from an uplink, with the flow key `k`, is for the host's stack or for netfilter. */
 static __noinline int is_for_stack6(struct __sk_buff *skb, const struct pkt6 *p, const struct ct_key *k)
 {
@@ -139,7 +132,6 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 		rc = introduce(skb, &p->ip.src);
 	if (rc)
 		DROP(rc);
-	keep_client6(&k, ends, step_of(p));
 	return TRANSLATED;
 }
 

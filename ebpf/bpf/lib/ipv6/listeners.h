@@ -90,8 +90,6 @@ static __noinline int flow_to_ipv6(struct __sk_buff *skb, const struct ct_key *k
 	to = *known;
 	if (bpf_skb_load_bytes(skb, L3, &head.ip, sizeof(head.ip)) || head.ip.ihl != 5 || !head.ip.tot_len)
 		return DROP_NOT_FOR_IPV6;
-	if (head.ip.protocol != IPPROTO_ICMP)
-		keep_client6(k, &to, for_task && table_lookup(ct_open, k) ? CLIENT6_GOES_ON : CLIENT6_WAITS);
 	if (!for_task && has_mark(skb, MARK_NETFILTER))
 		to.dst = (struct addr6)GATEWAY6(bpf_htonl(SWN_DNAT_ADDR));
 	if (head.ip.protocol == IPPROTO_ICMP)

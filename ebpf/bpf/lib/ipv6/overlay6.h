@@ -75,6 +75,17 @@ static __noinline int read_quoted6(struct __sk_buff *skb, const struct vni *net,
 	return 0;
 }
 
+/* Fills the TCP fields of a packet; returns 0 or a drop reason. */
+static __noinline int parse_tcp(struct __sk_buff *skb, struct pkt *p)
+{
+	struct l4_start head;
+
+	if (bpf_skb_load_bytes(skb, p->l4, &head, sizeof(head)))
+		return DROP_MALFORMED;
+	read_tcp(p, &head);
+	return 0;
+}
+
 /* Parses an IPv6 packet of the network `vni`, as `parse` does for IPv4; returns 0 or a drop reason. */
 static __noinline int parse_overlay6(struct __sk_buff *skb, __u32 vni, struct pkt *p)
 {
@@ -95,13 +106,14 @@ static __noinline int parse_overlay6(struct __sk_buff *skb, __u32 vni, struct pk
 	p->l4 = L3 + h.head;
 	p->ihl = h.head / 4;
 	p->len = sizeof(h.ip) + bpf_ntohs(h.ip.len);
-	p->tcp = h.tcp;
 	p->frag = is_later6(&h) ? FRAG_LATER : h.fragment.offset ? FRAG_FIRST : FRAG_NONE;
 	p->df = packet_len(skb, p) > IPV6_MTU_MIN; /* every link must carry shorter packets */
 	if (p->frag == FRAG_LATER)
 		return 0;
 	if (p->len < h.head + l4_head(p->proto))
 		return DROP_MALFORMED;
+	if (h.proto == IPPROTO_TCP)
+		return parse_tcp(skb, p);
 	return h.proto == NEXT_ICMP6 && icmp6_type(&h) < ICMP6_ECHO ? read_quoted6(skb, net, &h, p) : 0;
 }
 

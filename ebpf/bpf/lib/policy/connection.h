@@ -16,10 +16,9 @@ struct exchange {
 	struct identity peer;
 	struct policy_ct_key key;
 	struct sample sample;
-	__u8 inbound;
+	struct segment segment; /* for other protocols than TCP, only the direction */
 	__u8 is_error; /* ICMP error about the connection */
 	__u8 side;     /* enum flow_side, once it is known */
-	__u8 tcp;      /* TCP flags */
 };
 
 static __always_inline void flow_key_of(struct flow_key *key, __u64 own, const struct exchange *x, __u8 side)
@@ -70,41 +69,81 @@ static __always_inline __u32 caller_share(const struct exchange *x, __u64 own)
 	return share_of(x->side == FLOW_CALLEE ? x->peer.name : own, x->key.proto);
 }
 
-/*
- * Updates `policy_open` for a packet, at the cost of the caller's share. A denied TCP connection is there, too,
- * until the agent has told its caller. `known` is the entry of `policy_ct`, or null.
- */
-CHECKED_ONCE int track_open(const struct exchange *x, struct policy_ct *known, __u64 own, __u32 verdict)
-{
-	struct policy_ct_key *key = SCRATCH(SCRATCH_LEAF, struct policy_ct_key);
-	struct policy_open entry, *open;
+/* Entry for `policy_open`, in a scratch buffer. */
+struct open_entry {
+	struct policy_ct_key key;
+	struct policy_open value;
+};
 
-	if (!x || !key || x->is_error || x->tcp & TCP_SYN)
-		return 0;
-	*key = x->key;
-	if (x->tcp & (TCP_FIN | TCP_RST)) {
-		if (known) /* the last ACK must not add the connection again */
-			known->expires = 0;
-		open = table_lookup(policy_open, key);
-		if (open && charge_share(&policy_shares, open->share, -1))
-			table_delete(policy_open, key);
-		return 0;
+/* Returns the entry for the connection of a packet, without its expiry. */
+static __always_inline struct open_entry *open_entry_of(const struct exchange *x, __u64 own)
+{
+	struct open_entry *entry = SCRATCH(SCRATCH_LEAF, struct open_entry);
+
+	if (entry) {
+		entry->key = x->key;
+		entry->value.side = x->side;
+		entry->value.share = caller_share(x, own);
 	}
-	if (!known || !known->expires || (key->proto != IPPROTO_TCP && verdict >= FLOW_DENIED))
+	return entry;
+}
+
+/* Returns 0 if the connection is not in `policy_open`. Its share stays, because that one has paid. */
+static __always_inline int renew_open(const struct open_entry *entry)
+{
+	struct policy_open *open = table_lookup(policy_open, &entry->key);
+
+	if (!open)
 		return 0;
-	entry.side = x->side;
-	entry.expires = known->expires;
-	entry.share = caller_share(x, own);
-	if (key->proto == IPPROTO_TCP)
-		known->expires = 0;
-	open = table_lookup(policy_open, key);
-	if (open) {
-		*open = entry;
-	} else if ((key->proto == IPPROTO_TCP || x->inbound == (x->side == FLOW_CALLER)) && /* UDP: by a reply */
-		   charge_share(&policy_shares, entry.share, 1) && table_update(policy_open, key, &entry, BPF_ANY)) {
-		charge_share(&policy_shares, entry.share, -1);
-		known->expires = entry.expires; /* the next packet tries again: the table may not have grown yet */
-	}
+	open->side = entry->value.side;
+	open->expires = entry->value.expires;
+	return 1;
+}
+
+static __always_inline int remove_open(const struct policy_ct_key *key)
+{
+	struct policy_open *open = table_lookup(policy_open, key);
+
+	if (open && charge_share(&policy_shares, open->share, -1))
+		table_delete(policy_open, key);
+	return 0;
+}
+
+/*
+ * Updates `policy_open` for a TCP segment without SYN, at the cost of the caller's share. A denied connection is
+ * there, too, until the agent has told its caller. `known` is the entry of `policy_ct`, or null.
+ */
+CHECKED_ONCE int track_tcp(const struct exchange *x, struct policy_ct *known, __u64 own)
+{
+	struct open_entry *entry;
+	__u32 flags;
+
+	if (!x || (known && changes_nothing(known, &x->segment)))
+		return 0;
+	entry = open_entry_of(x, own);
+	if (!entry)
+		return 0;
+	flags = flags_after(known ? stored_flags(known) : ESTABLISHED_FLAGS, &x->segment, 0);
+	if (known)
+		store_flags(known, flags);
+	if (!ct_is_open(flags))
+		return remove_open(&entry->key);
+	entry->value.expires = open_expiry(flags);
+	if (!renew_open(entry) && known && !add_open(&entry->key, &entry->value))
+		retry_with_next_segment(known);
+	return 0;
+}
+
+/* Updates `policy_open` for an allowed datagram of a known flow. A reply adds the flow. */
+CHECKED_ONCE int track_datagram(const struct exchange *x, const struct policy_ct *known, __u64 own)
+{
+	struct open_entry *entry = x && known ? open_entry_of(x, own) : 0;
+
+	if (!entry)
+		return 0;
+	entry->value.expires = known->expires;
+	if (!renew_open(entry) && x->segment.inbound == (x->side == FLOW_CALLER))
+		add_open(&entry->key, &entry->value);
 	return 0;
 }
 
@@ -179,7 +218,7 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 	if (policy && key->proto != IPPROTO_TCP)
 		x->sample.opens = side < 0 && !x->is_error;
 	if (x->sample.opens)
-		side = x->inbound ? FLOW_CALLEE : FLOW_CALLER;
+		side = x->segment.inbound ? FLOW_CALLEE : FLOW_CALLER;
 	else if (side < 0)
 		side = recall_side(x, own->identity.name);
 	is_guess = side < 0;
@@ -187,10 +226,10 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 		side = is_ephemeral(key) ? FLOW_CALLER : FLOW_CALLEE;
 	x->side = side;
 	/* A guess lets nothing in that no rule allows; the endpoint's own next segment settles it. */
-	if ((side == FLOW_CALLEE || (is_guess && x->inbound)) && !allows_caller(x, policy))
+	if ((side == FLOW_CALLEE || (is_guess && x->segment.inbound)) && !allows_caller(x, policy))
 		verdict = verdict_without_rule(own, policy);
 	if (verdict >= FLOW_DENIED)
-		return is_guess && x->inbound ? FLOW_UNKNOWN : verdict;
+		return is_guess && x->segment.inbound ? FLOW_UNKNOWN : verdict;
 	entry.side = side;
 	entry.allowed_by = verdict == FLOW_ALLOWED ? permission(&x->peer, policy) : 0;
 	entry.expires = now_s() + CT_OTHER;
@@ -226,8 +265,12 @@ static __always_inline int judge(struct exchange *x)
 	if (known && x->key.proto != IPPROTO_TCP && policy && known->expires < now_s())
 		known = 0;
 	verdict = known ? judge_known(x, own, policy, known) : judge_unknown(x, own, policy);
-	if (policy && !is_traced())
-		track_open(x, known, own->identity.name, verdict);
+	if (policy && !is_traced() && !x->is_error) {
+		if (x->key.proto == IPPROTO_TCP && !(x->segment.tcp & TCP_SYN))
+			track_tcp(x, known ?: table_lookup(policy_ct, &x->key), own->identity.name);
+		else if (x->key.proto != IPPROTO_TCP && verdict < FLOW_DENIED)
+			track_datagram(x, known, own->identity.name);
+	}
 	if (x->sample.bytes | x->sample.opens | verdict)
 		count_exchange(x, own->identity.name, verdict);
 	return verdict;

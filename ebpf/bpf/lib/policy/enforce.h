@@ -63,9 +63,8 @@ CHECKED_ONCE int judge_end(const struct pkt *p, const struct ends *e, __u32 vni,
 
 	if (!p || !e)
 		return FLOW_UNKNOWN;
-	x.inbound = inbound;
+	x.segment = segment_of(p, inbound);
 	x.is_error = p->err;
-	x.tcp = p->tcp;
 	x.sample = e->sample;
 	fill_key(&x.key, p, e, inbound);
 	identify_peer(&x, inbound ? e->from : e->to, vni);
@@ -101,6 +100,7 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	struct policy_ct_key key = {};
 	struct recent_connection *slot;
 	struct policy_ct *known;
+	struct segment segment;
 	__u32 state;
 
 	if (!own || (e->from && e->to) || p->proto != IPPROTO_TCP || p->err | e->sample.bytes | e->sample.opens)
@@ -111,14 +111,14 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	slot = recent_slot(&key);
 	if (!slot)
 		return 0;
+	segment = segment_of(p, !e->from);
 	state = recent_state(slot);
 	if (holds_connection(slot, state, &key))
 		return is_still_allowed(&slot->known, own, remote) && is_still(remote, vni, key.peer) &&
-		       note_segment(slot, state, p->tcp, !e->from);
-	if (p->tcp & (TCP_FIN | TCP_RST))
-		return 0;
+		       note_segment(slot, state, &segment);
 	known = table_lookup(policy_ct, &key);
-	return known && !known->expires && is_still_allowed(known, own, remote) && is_still(remote, vni, key.peer);
+	return known && changes_nothing(known, &segment) && is_still_allowed(known, own, remote) &&
+	       is_still(remote, vni, key.peer);
 }
 
 /*

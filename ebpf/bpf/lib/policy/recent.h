@@ -11,6 +11,7 @@
 #define SWN_RECENT_H
 
 #include "lib/policy/rules.h"
+#include "lib/policy/tcp_state.h"
 #include "lib/shares.h"
 
 enum recent_state {
@@ -20,6 +21,7 @@ enum recent_state {
 	RECENT_FIN_IN = 8,
 	RECENT_FIN_OUT = 16,
 	RECENT_CLOSED = RECENT_FIN_IN | RECENT_FIN_OUT,
+	RECENT_UNACKNOWLEDGED = 32,
 	RECENT_FLAGS = 0xff, /* the higher bits count the connections that the slot has had */
 };
 
@@ -58,24 +60,50 @@ static __always_inline int holds_connection(const struct recent_connection *slot
 		 (held->is_ipv6 ^ key->is_ipv6) | (held->endpoint_index ^ key->endpoint_index));
 }
 
-/* Updates the state of a cached connection for an allowed segment; returns 0 if it is no longer `before`. */
-static __always_inline int note_segment(struct recent_connection *slot, __u32 before, __u32 tcp, int inbound)
+/* Returns the flags of the connection in a slot, as `ct_val` has them. */
+static __always_inline __u32 flags_of_slot(__u32 state)
 {
-	__u32 state = before | (tcp & TCP_SYN ? 0 : RECENT_ESTABLISHED);
+	return ESTABLISHED_FLAGS | (state & RECENT_FIN_IN ? CT_CLIENT_FIN : 0) |
+	       (state & RECENT_FIN_OUT ? CT_SERVER_FIN : 0) | (state & RECENT_UNACKNOWLEDGED ? CT_UNACKNOWLEDGED : 0);
+}
 
-	if (tcp & TCP_FIN)
-		state |= inbound ? RECENT_FIN_IN : RECENT_FIN_OUT;
-	if (tcp & TCP_RST)
-		state |= RECENT_CLOSED;
+/* Returns the state of a slot whose established connection has these flags. */
+static __always_inline __u32 slot_with_flags(__u32 state, __u32 flags)
+{
+	return (state & ~RECENT_UNACKNOWLEDGED) | RECENT_ESTABLISHED | (flags & CT_CLIENT_FIN ? RECENT_FIN_IN : 0) |
+	       (flags & CT_SERVER_FIN ? RECENT_FIN_OUT : 0) | (flags & CT_RST ? RECENT_CLOSED : 0) |
+	       (flags & CT_UNACKNOWLEDGED ? RECENT_UNACKNOWLEDGED : 0);
+}
+
+/*
+ * Updates the state of a cached connection for an allowed segment; returns 0 if it is no longer `before`. A slot
+ * has no clock: the timeout begins when the connection moves to the tables.
+ */
+static __always_inline int note_segment(struct recent_connection *slot, __u32 before, const struct segment *segment)
+{
+	__u32 state = before;
+
+	if (!(segment->tcp & TCP_SYN))
+		state = slot_with_flags(before, flags_after(flags_of_slot(before), segment, 0));
 	return state == before ? recent_state(slot) == before : change_state(slot, before, state);
 }
 
-/* Moves the connection in a slot to the tables, in the state that `track_open` would have left. */
+/* Adds a connection to `policy_open`, if its share has room; returns 0 if the table has not grown yet. */
+static __always_inline int add_open(const struct policy_ct_key *key, const struct policy_open *open)
+{
+	if (!charge_share(&policy_shares, open->share, 1) || !table_update(policy_open, key, open, BPF_NOEXIST))
+		return 1;
+	charge_share(&policy_shares, open->share, -1);
+	return 0;
+}
+
+/* Moves the connection in a slot to the tables, in the state that `track_tcp` would have left. */
 CHECKED_ONCE int write_back(struct recent_connection *slot)
 {
 	struct recent_connection *copy = SCRATCH(SCRATCH_LEAF, struct recent_connection);
 	struct policy_open open = {};
 	__u32 before;
+	__u32 flags;
 
 	if (!slot || !copy)
 		return 0;
@@ -85,16 +113,14 @@ CHECKED_ONCE int write_back(struct recent_connection *slot)
 	copy->state = __sync_val_compare_and_swap(&slot->state, 0, 0);
 	if (!(before & copy->state & RECENT_USED) || (before ^ copy->state) & ~RECENT_FLAGS)
 		return 0;
+	flags = flags_of_slot(copy->state);
 	open.side = copy->known.side;
-	open.expires = copy->known.expires;
+	open.expires = open_expiry(flags);
 	open.share = copy->share;
-	if (copy->state & RECENT_ESTABLISHED)
-		copy->known.expires = 0;
-	if ((copy->state & RECENT_FLAGS) == (RECENT_USED | RECENT_ESTABLISHED) &&
-	    charge_share(&policy_shares, open.share, 1) &&
-	    table_update(policy_open, &copy->key, &open, BPF_NOEXIST)) {
-		charge_share(&policy_shares, open.share, -1);
-		copy->known.expires = open.expires; /* the next packet tries again */
+	if (copy->state & RECENT_ESTABLISHED) {
+		store_flags(&copy->known, flags);
+		if (ct_is_open(flags) && !add_open(&copy->key, &open))
+			retry_with_next_segment(&copy->known);
 	}
 	table_update(policy_ct, &copy->key, &copy->known, BPF_ANY);
 	/* The slot is released last, so that packets on other CPUs always find the connection. */

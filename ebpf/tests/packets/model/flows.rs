@@ -2,7 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::packet::{Packet, Tuple};
+use super::packet::{Packet, TCP, Tuple};
+
+const FIN: u8 = 1;
+const SYN: u8 = 2;
+const RST: u8 = 4;
+const ACK: u8 = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Way {
@@ -53,27 +58,36 @@ pub(crate) struct Half {
     /// For a hairpin: true for the entry of the serving side.
     pub serves: bool,
     pub ends: Ends,
+    /// Last acknowledgement number of this direction.
+    pub ack: Option<u32>,
+    /// In the reverse direction: the number that confirms the flow.
+    pub expected: Option<u32>,
+    /// The flow has continued another one, and no packet has set its timeout yet.
+    pub is_inherited: bool,
 }
 
-/// How far a TCP connection has ended.
+/// How far a connection has begun and ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Ends {
     answered: bool,
-    /// The client has gone on after an answer.
-    established: bool,
+    /// The client has shown that it receives the answers.
+    confirmed: bool,
     client_done: bool,
     backend_done: bool,
     reset: bool,
+    unacknowledged: bool,
 }
 
 impl Ends {
-    const fn or(self, more: Self) -> Self {
+    /// Returns the state after `later`.
+    const fn then(self, later: Self) -> Self {
         Self {
-            answered: self.answered || more.answered,
-            established: self.established || more.established,
-            client_done: self.client_done || more.client_done,
-            backend_done: self.backend_done || more.backend_done,
-            reset: self.reset || more.reset,
+            answered: self.answered || later.answered,
+            confirmed: self.confirmed || later.confirmed,
+            client_done: self.client_done || later.client_done,
+            backend_done: self.backend_done || later.backend_done,
+            reset: self.reset || later.reset,
+            unacknowledged: later.unacknowledged,
         }
     }
 }
@@ -81,6 +95,19 @@ impl Ends {
 impl Half {
     pub(crate) const fn is_over(&self) -> bool {
         self.ends.reset || self.ends.client_done && self.ends.backend_done
+    }
+
+    const fn record_numbers(&mut self, packet: &Packet, reply: bool) {
+        if packet.has(ACK) && reply && !self.ends.confirmed {
+            self.expected = Some(packet.next_seq);
+        } else if packet.has(ACK) {
+            self.ack = Some(packet.ack);
+        }
+    }
+
+    /// True if the client has acknowledged what the backend has sent last.
+    fn confirms(&self, reverse: &Self) -> bool {
+        self.ack.zip(reverse.expected).is_some_and(|(ack, sent)| ack.wrapping_sub(sent) <= 1)
     }
 
     const fn is_ending(&self) -> bool {
@@ -137,6 +164,7 @@ pub(crate) fn pair(key: &Key, half: &Half) -> Key {
 /// Returns the value of the other direction.
 fn mirror(key: &Key, half: &Half) -> Half {
     let (src, dst) = ((key.flow.src, key.flow.sport), (key.flow.dst, key.flow.dport));
+    let half = &Half { ack: None, expected: None, ..*half };
     match key.way {
         _ if half.hairpin => Half { serves: !half.serves, ..*half },
         Way::Vip => Half { other: (dst.0, 0), ..*half },
@@ -189,30 +217,45 @@ impl Flows {
 
     /// A packet of the flow was seen.
     pub(crate) fn note(&mut self, key: &Key, packet: &Packet, reply: bool) {
-        let Some(half) = self.0.get(key).copied().filter(|_| !packet.error) else { return };
-        let tcp = packet.proto == super::packet::TCP;
-        let fin = tcp && packet.has(1);
-        let mut new = half;
-        let answered = reply || half.ends.answered;
-        let goes_on = !reply && answered && !packet.is_syn() && !half.is_over();
-        new.ends = half.ends.or(Ends {
+        let Some(half) = self.0.get_mut(key).filter(|_| !packet.error) else { return };
+        half.record_numbers(packet, reply);
+        let mut half = *half;
+        let is_tcp = packet.proto == TCP;
+        let is_renewed = !half.is_inherited || !is_tcp || !(half.ends.confirmed || half.is_over());
+        let mut seen = Ends {
             answered: reply,
-            established: goes_on && tcp,
-            client_done: fin && !reply,
-            backend_done: fin && reply,
-            reset: tcp && packet.has(4),
-        });
-        if new.ends == half.ends {
+            confirmed: if is_tcp {
+                packet.has(ACK) && !packet.has(SYN)
+            } else {
+                !reply && half.ends.answered
+            },
+            client_done: packet.has(FIN) && !reply,
+            backend_done: packet.has(FIN) && reply,
+            reset: packet.has(RST),
+            unacknowledged: packet.has_data && (!is_renewed || half.ends.unacknowledged),
+        };
+        // Only a packet that may change the state looks at the other half.
+        if is_renewed && half.ends.then(seen) == half.ends {
             return;
         }
-        self.0.insert(*key, new);
-        if let Some(other) = self.other(key, &new).and_then(|other| self.0.get_mut(&other)) {
-            other.ends = other.ends.or(new.ends);
-            return;
+        let may_take_over = seen.confirmed && !reply && half.ends.answered && !half.is_over();
+        let found = self.other(key, &half).map(|other| self.0[&other]);
+        if is_tcp {
+            let halves = found.map(|other| if reply { (other, half) } else { (half, other) });
+            seen.confirmed &= halves.is_some_and(|(forward, reverse)| forward.confirms(&reverse));
         }
-        let (other, back) = (pair(key, &new), mirror(key, &new));
-        let taken = self.0.get(&other);
-        if taken.is_none_or(|taken| goes_on && taken.has_moved(&back)) {
+        let acknowledged = found.and_then(|other| other.ack);
+        seen.unacknowledged &=
+            acknowledged.is_none_or(|ack| ack.wrapping_sub(packet.next_seq).cast_signed() < 0);
+        half.ends = half.ends.then(seen);
+        half.is_inherited = false;
+        self.0.insert(*key, half);
+        let other = pair(key, &half);
+        let back = mirror(key, &half);
+        if let Some(found) = found {
+            let ends = found.ends.then(half.ends);
+            self.0.insert(other, Half { ends, is_inherited: false, ..found });
+        } else if self.0.get(&other).is_none_or(|taken| may_take_over && taken.has_moved(&back)) {
             self.0.insert(other, back);
         }
     }
@@ -222,8 +265,8 @@ impl Flows {
         if let Some(old) = self.0.get(&key) {
             let same = old.is_same_flow(half);
             if by.stream && (same || old.has_moved(half)) {
-                half.ends = half.ends.or(old.ends);
-                half.ends.established = false;
+                half.ends = old.ends;
+                half.is_inherited = true;
             } else if !(same || by.closed && old.is_over()) {
                 return Err(Taken);
             }

@@ -11,6 +11,7 @@ use super::node::{
     attachment,
 };
 use super::packet::{ICMP, SCTP, TCP, Tuple, UDP};
+use crate::frame::USUAL_ACK;
 use crate::frame::checksum;
 use crate::world::{
     B, BG, CLIENT_MAC, HOST_MAC, HOSTP, OVERLAY, RESOLVER_IF, T, T2, TG, UP, VX, ip,
@@ -186,9 +187,13 @@ fn transport(random: &mut Random, proto: u8, flow: Tuple, payload: usize) -> Vec
     let flags = random.one(&[2, 2, 16, 16, 16, 18, 17, 17, 20, 4, 0]);
     match proto {
         TCP => {
-            let word = (random.next() as u32).to_be_bytes();
+            // Most segments acknowledge each other, so that flows get established.
+            let any = random.next() as u32;
+            let ack = random.one(&[USUAL_ACK, USUAL_ACK, any]);
+            let used = payload.len() as u32 + u32::from(flags & 3 != 0);
+            let seq = ack.wrapping_sub(used).to_be_bytes();
             let rest = [0x50, flags, 0xff, 0xff, 0, 0, 0, 0];
-            [&ports[..], &word, &word, &rest, &payload].concat()
+            [&ports[..], &seq, &ack.to_be_bytes(), &rest, &payload].concat()
         }
         UDP => {
             let length = (8 + payload.len() as u16).to_be_bytes();

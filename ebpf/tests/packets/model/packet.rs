@@ -48,6 +48,10 @@ pub(crate) struct Packet {
     pub header: usize,
     pub length: usize,
     pub tcp_flags: u8,
+    pub ack: u32,
+    /// Sequence number that follows the segment.
+    pub next_seq: u32,
+    pub has_data: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -91,6 +95,9 @@ fn header(bytes: &[u8]) -> Option<Packet> {
         header: words * 4,
         length: usize::from(be16(bytes, 2)?),
         tcp_flags: 0,
+        ack: 0,
+        next_seq: 0,
+        has_data: false,
     })
 }
 
@@ -127,12 +134,23 @@ impl Packet {
         let (sport, dport) = ports(&packet, l4).ok_or(Unreadable::Malformed)?;
         (packet.flow.sport, packet.flow.dport) = (sport, dport);
         if packet.piece != Piece::Later && packet.proto == TCP {
-            packet.tcp_flags = l4[13];
+            packet.read_tcp(l4).ok_or(Unreadable::Malformed)?;
         }
         if packet.piece != Piece::Later && packet.proto == ICMP && is_error(l4) {
             packet.quote(&l4[8..]).ok_or(Unreadable::BadQuote)?;
         }
         Ok(packet)
+    }
+
+    fn read_tcp(&mut self, l4: &[u8]) -> Option<()> {
+        // A header that claims more than the packet has gives a nonsensical length, as in the programs.
+        let headers = self.header + 4 * usize::from(l4[12] >> 4);
+        let data = self.length.wrapping_sub(headers) as u16;
+        self.tcp_flags = l4[13];
+        self.ack = be32(l4, 8)?;
+        self.next_seq = be32(l4, 4)?.wrapping_add(u32::from(data) + u32::from(self.has(1 | 2)));
+        self.has_data = data != 0;
+        Some(())
     }
 
     fn quote(&mut self, bytes: &[u8]) -> Option<()> {
