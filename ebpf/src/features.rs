@@ -32,13 +32,28 @@ pub fn can_set_socket_errors() -> bool {
 /// # Errors
 /// The kernel runs no test program.
 pub fn can_decapsulate_ipv6() -> io::Result<bool> {
-    const IPV4_HEADER_BYTES: i32 = 20;
-    const ADJ_ROOM_MAC: i32 = 1;
     const ADJ_ROOM_DECAP_L3_IPV6: i32 = 1 << 8;
+    can_remove_headers(ADJ_ROOM_DECAP_L3_IPV6)
+}
+
+/// True if a program can clear the marks of a UDP tunnel from a GSO packet when it removes the
+/// outer headers (Linux 7.3).
+///
+/// # Errors
+/// The kernel runs no test program.
+pub fn can_clear_tunnel_marks() -> io::Result<bool> {
+    const ADJ_ROOM_DECAP_L4_UDP: i32 = 1 << 10;
+    can_remove_headers(ADJ_ROOM_DECAP_L4_UDP)
+}
+
+/// True if `bpf_skb_adjust_room` accepts these flags when it removes an IPv4 and a UDP header.
+fn can_remove_headers(flags: i32) -> io::Result<bool> {
+    const HEADER_BYTES: i32 = 20 + 8;
+    const ADJ_ROOM_MAC: i32 = 1;
     let program = [
-        Instruction::new(MOVE, 2, -IPV4_HEADER_BYTES),
+        Instruction::new(MOVE, 2, -HEADER_BYTES),
         Instruction::new(MOVE, 3, ADJ_ROOM_MAC),
-        Instruction::new(MOVE, 4, ADJ_ROOM_DECAP_L3_IPV6),
+        Instruction::new(MOVE, 4, flags),
         Instruction::new(CALL, 0, BpfHelper::BPF_FUNC_skb_adjust_room as i32),
         Instruction::new(EXIT, 0, 0),
     ];

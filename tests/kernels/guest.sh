@@ -64,7 +64,7 @@ encryption() {
 
 attach() {
     run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one ipv6_overlay::tcp_ ipv6_overlay::ipv6_ \
-        ipv6::datagrams_arrive silence:: "$@"
+        ipv6::datagrams_arrive merged_replies:: silence:: "$@"
 }
 clsact() {
     attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram a_restart_keeps_flows \

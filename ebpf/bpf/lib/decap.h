@@ -18,6 +18,8 @@
 #define ECN_MARKED 1 /* the congestion mark must move to the inner packet, which the VXLAN device does */
 /* BPF_F_ADJ_ROOM_DECAP_L3_IPV6 of Linux 6.3. Older kernels refuse it, and leave the frame as it is. */
 #define DECAP_TO_IPV6 (1ull << 8)
+/* BPF_F_ADJ_ROOM_DECAP_L4_UDP of Linux 7.3. Older kernels refuse it in the same way. */
+#define CLEAR_TUNNEL_MARKS (1ull << 10)
 
 /* Headers after the Ethernet header of the outer packet. */
 struct outer {
@@ -122,6 +124,24 @@ static __noinline int is_local_bridge(__u32 ifindex)
 	return device && device->flags & IFACE_LOCAL;
 }
 
+/* Returns the flags with which `bpf_skb_adjust_room` removes the outer headers. */
+static __always_inline __u64 decap_flags(struct __sk_buff *skb, const struct outer *o, __u32 vni)
+{
+	__u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET;
+
+	if (carries_ipv6(o))
+		flags |= DECAP_TO_IPV6;
+	/*
+	 * A reply continues to the client's interface, and virtio with tunnel offload refuses a GSO
+	 * packet that still has its tunnel marks. If the kernel cannot clear them here, the reply
+	 * takes the VXLAN device, and single segments of its connection may overtake it. Packets for
+	 * tasks keep their marks, so that older kernels decapsulate them here, too, in a single call.
+	 */
+	if (vni == VNI_MESH_RET && READ_CTX(skb, gso_size))
+		flags |= CLEAR_TUNNEL_MARKS;
+	return flags;
+}
+
 /*
  * Decapsulates a frame from another node. Returns 1 and fills VNI and node if the frame is now the
  * inner frame, 0 if the frame is unchanged. `net_ip` then checks the inner packet, like packets
@@ -129,7 +149,6 @@ static __noinline int is_local_bridge(__u32 ifindex)
  */
 static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 {
-	__u64 keep = BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET;
 	struct conf *c = the_conf();
 	struct peer *peer;
 	struct outer o;
@@ -143,12 +162,6 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	holder = bpf_map_lookup_elem(&local_addrs, &o.ip.daddr);
 	if (*vni == VNI_PROBE || !holder)
 		return 0;
-	/*
-	 * A reply goes on to the client's interface. A GSO packet would keep its tunnel marks here,
-	 * and virtio with tunnel offload would refuse the packet.
-	 */
-	if (*vni == VNI_MESH_RET && READ_CTX(skb, gso_size))
-		return 0;
 	peer = table_lookup(peers, &o.ip.saddr);
 	if (!peer || peer->ipv6)
 		return 0;
@@ -159,7 +172,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	if ((*holder != in_dev(skb) || o.ip.daddr != c->node_addr) && is_local_bridge(in_dev(skb)))
 		return 0;
 	*from = peer->node;
-	if (bpf_skb_adjust_room(skb, -(int)OUTER_LEN, BPF_ADJ_ROOM_MAC, carries_ipv6(&o) ? keep | DECAP_TO_IPV6 : keep))
+	if (bpf_skb_adjust_room(skb, -(int)OUTER_LEN, BPF_ADJ_ROOM_MAC, decap_flags(skb, &o, *vni)))
 		return 0;
 	if (carries_ipv6(&o)) /* cannot fail: the helper above has made the header writable */
 		bpf_skb_store_bytes(skb, offsetof(struct ether, proto), &o.eth.proto, sizeof(o.eth.proto), 0);

@@ -13,6 +13,7 @@ mod ipv6_overlay;
 mod lab;
 #[path = "../common/left_out.rs"]
 mod left_out;
+mod merged_replies;
 mod offload;
 mod pitfalls;
 mod resolver;

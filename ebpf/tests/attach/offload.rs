@@ -78,19 +78,13 @@ fn frames_of_other_nodes_do_not_take_the_way_by_the_vxlan_device() {
     }
     assert!(lab.ping("t1", "10.0.1.5"));
     assert_eq!(lab.hosts.iter().map(by_device).collect::<Vec<_>>(), [0, 0]);
-    lab.tcp("c", "10.20.20.100:30000", BULK).unwrap();
-    let counts: Vec<_> = lab.hosts.iter().map(by_device).collect();
-    assert!(
-        counts[0] > 0 && counts[1] == 0,
-        "only GSO replies of the mesh take the device: {counts:?}"
-    );
     for host in &lab.hosts {
         let maps = host.maps();
         let conf = maps.get::<Conf>(&0).unwrap().unwrap();
         maps.set::<Conf>(&0, &ConfValue { vxlan_port: Be16::new(0), ..conf }).unwrap();
     }
     lab.tcp("t1", "10.0.1.5:80", BULK).unwrap();
-    assert!(lab.hosts.iter().zip(counts).all(|(host, before)| by_device(host) > before));
+    assert!(lab.hosts.iter().all(|host| by_device(host) > 0));
 }
 
 /// Sends a train of datagrams in one call and returns how many of that length are answered.
