@@ -8,8 +8,8 @@ use swarmnet_model::Timestamp;
 use tokio::net::UnixListener;
 
 use super::bans::BanFile;
-use crate::dataplane::loader::{Attach, Loader};
-use crate::dataplane::node_rules::NodeRules;
+use crate::dataplane::inputs::node_rules::NodeRules;
+use crate::dataplane::kernel::loader::{Attach, Loader};
 use crate::dns;
 
 /// Configuration of the data plane.

@@ -2,7 +2,7 @@
 
 use swarmnet_model::NodePort;
 
-use crate::dataplane::loader::LoadError;
+use crate::dataplane::kernel::loader::LoadError;
 use crate::error::chain;
 use crate::netlink::NetlinkError;
 use crate::wiring::commands::LoopError;

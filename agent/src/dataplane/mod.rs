@@ -3,47 +3,36 @@
 //!
 //! Owns: start and end of all parts that forward packets. Does not own: the services and addresses
 //! (the view names them), containers (the engine), the order of a pass (`reconcile`).
+//!
+//! Six subsystems configure the kernel: `policy`, `sandbox`, `encryption`, `overlay`, `balancer` and `ingress`.
+//! The other directories serve them, or run beside them:
+//!
+//! - `reconcile` is the loop that observes, plans and applies for all six.
+//! - `inputs` has the data from which they plan, and `map_entries` the types in which they compare maps.
+//! - `kernel` loads the programs, and gives the subsystems access to maps and netlink.
+//! - `bans` blocks clients, and `resets` ends the connections that can no longer work.
+//! - `diagnostics` reads the state and the counters for reports.
 
 pub mod balancer;
-mod ban_files;
 pub mod bans;
-pub mod brief;
 pub mod config;
-mod counters;
-pub mod edit;
+pub(crate) mod diagnostics;
 pub mod encryption;
 pub mod error;
-mod flood;
-pub(crate) mod flows;
-pub mod gateway_pool;
-pub mod identity;
 pub mod ingress;
 pub mod inputs;
-mod inspect;
 pub mod kernel;
-pub mod loader;
-pub mod mtu;
-pub mod node_rules;
-pub mod numbers;
-pub mod numbers_file;
+pub mod map_entries;
 pub mod overlay;
-pub mod placements;
 pub mod policy;
-pub mod read_extent;
 pub mod reconcile;
-mod refusals;
 pub mod resets;
-pub mod resolver_namespace;
 pub mod sandbox;
-pub mod sorted_map;
-pub mod standby;
 mod start;
-pub mod trial;
-pub mod underlay;
 
 pub use config::DataPlaneConfig;
 pub use error::DataPlaneError;
-pub use loader::Attach;
+pub use kernel::loader::Attach;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddrV4};
@@ -62,6 +51,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::dataplane::diagnostics::{flows, refusals, state};
 use crate::dataplane::sandbox::listener;
 use crate::dns::counters::Counters;
 use crate::endpoint_journal::{EndpointJournal, JOURNAL, JournalFile};
@@ -233,7 +223,7 @@ impl Wiring for DataPlane {
 
     fn metrics(&self) -> AgentMetrics {
         AgentMetrics {
-            drops: self.maps().map(|maps| inspect::drops(&maps)).unwrap_or_default(),
+            drops: self.maps().map(|maps| state::drops(&maps)).unwrap_or_default(),
             names: self.inner.answered.outcomes(),
             applied: *self.inner.applied.borrow(),
             floating: self.inner.floating.list(),
@@ -259,11 +249,7 @@ impl Wiring for DataPlane {
     }
 
     async fn inspect(&self) -> PlaneState {
-        inspect::inspect(
-            self.would_do().await,
-            self.maps().as_ref(),
-            self.inner.journal.directory(),
-        )
+        state::inspect(self.would_do().await, self.maps().as_ref(), self.inner.journal.directory())
     }
 }
 

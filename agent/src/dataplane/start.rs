@@ -10,20 +10,21 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{
-    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, bans, flood, gateway_pool,
-    open_journal, reconcile, resets,
+    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, bans, open_journal, reconcile,
+    resets,
 };
 use crate::dataplane::balancer::conntrack;
 use crate::dataplane::balancer::sockets::{self, SocketSweep};
 use crate::dataplane::bans::BanFile;
-use crate::dataplane::counters;
+use crate::dataplane::diagnostics::counter_cleanup;
 use crate::dataplane::ingress::firewall;
+use crate::dataplane::kernel::resolver_namespace::Namespace;
+use crate::dataplane::overlay::broadcasts;
 use crate::dataplane::policy::lookups::Lookups;
 use crate::dataplane::reconcile::published::Published;
 use crate::dataplane::reconcile::reconciler::{Reconciler, ReconcilerParts};
-use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox::resolver::renew_route;
-use crate::dataplane::sandbox::{kill_switch, tracking};
+use crate::dataplane::sandbox::{gateway_pool, kill_switch, tracking};
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
 use crate::etc_files::TaskFiles;
@@ -91,7 +92,7 @@ impl DataPlane {
         let plane = Self { inner };
         plane.serve_plugin(config.plugin_listener, mtu_rx.clone(), config.node_rules.ipv6_egress);
         let Inner { stop, tasks, .. } = &*plane.inner;
-        tasks.spawn(flood::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
+        tasks.spawn(broadcasts::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
         let host_changed = Arc::new(Notify::new());
         let parts = ReconcilerParts {
             views: views_rx.clone(),
@@ -193,7 +194,7 @@ impl DataPlane {
         let Inner { stop, tasks, journal, .. } = &*self.inner;
         let maps = || reconciler.loaded_maps();
         tasks.spawn(conntrack::run(maps(), stop.child_token()));
-        let counters = counters::run(maps(), reconciler.published.wired.subscribe());
+        let counters = counter_cleanup::run(maps(), reconciler.published.wired.subscribe());
         tasks.spawn(stop.child_token().run_until_cancelled_owned(counters));
         let resets = resets::run(reconciler.published.resets.clone(), maps(), Arc::clone(journal));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));

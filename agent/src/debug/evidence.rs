@@ -14,8 +14,8 @@ use swarmnet_model::view::{
 use swarmnet_model::{Item, ItemKey, NodeId, NodeView, ServiceId, TaskId};
 
 use super::DebugError;
-use crate::dataplane::numbers::{BackendKey, Numbers, ServiceKey};
-use crate::dataplane::numbers_file::{self, NUMBERS};
+use crate::dataplane::inputs::numbers::{BackendKey, Numbers, ServiceKey};
+use crate::dataplane::reconcile::numbers_file::{self, NUMBERS};
 use crate::endpoint_journal::{EndpointJournal, JOURNAL};
 use crate::host_ports::owners_file;
 use crate::host_ports::port_owners::Owner;

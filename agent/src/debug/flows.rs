@@ -10,7 +10,7 @@ use swarmnet_model::view::assigned;
 
 use super::DebugError;
 use super::evidence::Evidence;
-use crate::dataplane::flows;
+use crate::dataplane::diagnostics::flows;
 use crate::netlink::sock_diag::{SockDiag, in_sandbox};
 
 /// Returns the flows since the node joined or was last booted.

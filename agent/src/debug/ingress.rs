@@ -18,7 +18,7 @@ use super::{DebugError, table};
 use crate::dataplane::ingress::plan::prefix;
 use crate::dataplane::ingress::served_ports;
 use crate::dataplane::ingress::{floating, ipv6};
-use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::floating::report::describe;
 use crate::floating::state::State;
 use crate::host_ports::port_owners::Owner;

@@ -14,7 +14,7 @@ use super::{DebugError, table};
 use crate::dataplane::balancer::observe::services;
 use crate::dataplane::balancer::{ServiceEntry, maglev, rendezvous};
 use crate::dataplane::ingress::served_ports;
-use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::netlink::protocol::protocol_name;
 
 /// Services in the BPF maps.

@@ -7,7 +7,7 @@ use swarmnet_model::diagnostics::flows::{NodeFlows, Verdict};
 
 use super::evidence::Evidence;
 use super::{DebugError, fill, flows};
-use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::inputs::numbers::ServiceKey;
 
 /// Load figures of this node's data plane.
 #[derive(Clone, Debug, Default)]

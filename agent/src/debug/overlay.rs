@@ -13,7 +13,7 @@ use swarmnet_model::view::backends;
 
 use super::evidence::Evidence;
 use super::{DebugError, table};
-use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::netlink::tunnel_namespace::TunnelNamespace;
 
 /// Overlays in the BPF maps.

@@ -11,8 +11,8 @@ use swarmnet_model::{Attachment, Protocol};
 
 use super::evidence::Evidence;
 use super::parties::Parties;
-use crate::dataplane::identity::{Names, hash};
 use crate::dataplane::policy::desired::Policies;
+use crate::dataplane::policy::identity::{Names, hash};
 use crate::dataplane::policy::lookups::is_of_node;
 use crate::dataplane::policy::resolved;
 

@@ -9,7 +9,7 @@ use swarmnet_model::diagnostics::query::{Party, Traffic};
 use super::DebugError;
 use super::evidence::Evidence;
 use super::parties::Parties;
-use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::inputs::numbers::ServiceKey;
 
 /// Returns the traffic since the node joined; if the table is full, newer traffic replaces older
 /// entries.

@@ -8,7 +8,7 @@
 //!   engine ──POST──► server ──► wire_up ──► journal (disk)
 //!                                  └──Join, Leave──► reconcile loop ──► kernel
 //! ```
-//! While no daemon runs, `dataplane/standby.rs` answers the engine: containers can be stopped and
+//! While no daemon runs, `reconcile/plugin_standby.rs` answers the engine: containers can be stopped and
 //! removed, but not started.
 //!
 //! Invariants: no call waits for another request to the engine; every call is idempotent by

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_agent::dataplane::trial::TunnelSource;
+use swarmnet_agent::dataplane::kernel::support_check::TunnelSource;
 use swarmnet_agent::firewall::evaluate::Verdict;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use ipnetwork::Ipv4Network;
 use nix::sys::utsname::uname;
-use swarmnet_agent::dataplane::trial::{TrialError, try_firewall, try_kernel};
+use swarmnet_agent::dataplane::kernel::support_check::{TrialError, try_firewall, try_kernel};
 use swarmnet_agent::dataplane::{encryption, overlay};
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::debug::tunnels::{self, Tunnel};

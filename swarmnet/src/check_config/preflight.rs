@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::bail;
 use nix::sys::statfs::{FsType, statfs};
 use nix::unistd::geteuid;
-use swarmnet_agent::dataplane::loader::Attach;
+use swarmnet_agent::dataplane::kernel::loader::Attach;
 
 use crate::cli::AttachMode;
 

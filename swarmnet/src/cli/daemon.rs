@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use swarmnet_agent::dataplane::loader::Attach;
+use swarmnet_agent::dataplane::kernel::loader::Attach;
 
 use super::common::path;
 

@@ -6,7 +6,7 @@
 //!                   start leaves a standby
 //! ```
 //! The next daemon ends the standby before reading the plugin's journal. Answers of the standby:
-//! `swarmnet_agent::dataplane::standby`.
+//! `swarmnet_agent::dataplane::reconcile::plugin_standby`.
 //!
 //! While the daemon is down, systemd keeps the plugin, API and DNS sockets open. If the daemon cannot start, for
 //! example because of a mistyped option, the engine gets its socket back so that `docker` commands keep working. The
@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
-use swarmnet_agent::dataplane::standby::Standby;
+use swarmnet_agent::dataplane::reconcile::plugin_standby::Standby;
 use swarmnet_agent::plugin::server;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::UnixListener;

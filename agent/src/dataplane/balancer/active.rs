@@ -2,7 +2,7 @@
 
 use swarmnet_model::{NodeId, TaskId};
 
-use crate::dataplane::placements::Placements;
+use crate::dataplane::inputs::placements::Placements;
 use crate::lookup::distribute;
 
 /// Backend that gets new flows of its service.

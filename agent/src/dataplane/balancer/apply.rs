@@ -12,8 +12,8 @@ use super::plan::Action;
 use super::slots::{Range, SLOTS, Slots};
 use super::thin::thin;
 use super::{ServiceEntry, observe};
-use crate::dataplane::edit::Edit;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::dataplane::map_entries::changes::Edit;
 
 /// Time before a slot range that a service has left is written again. The longest run of a BPF
 /// program, which may still read the range, takes microseconds.

@@ -10,9 +10,9 @@ use swarmnet_model::view::{self, BackendState};
 use super::active::{ActiveBackend, ActiveBackends, Candidate};
 use super::{ServiceEntry, State, maglev, rendezvous};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::numbers::{BackendKey, ServiceKey};
-use crate::dataplane::placements::{BackendAddress, PlacedBackend, Placements};
-use crate::dataplane::sorted_map::SortedMap;
+use crate::dataplane::inputs::numbers::{BackendKey, ServiceKey};
+use crate::dataplane::inputs::placements::{BackendAddress, PlacedBackend, Placements};
+use crate::dataplane::map_entries::sorted_map::SortedMap;
 use crate::endpoint_journal::Endpoint;
 use crate::lookup::Cursor;
 use crate::netlink::link::Link;
@@ -232,8 +232,8 @@ mod tests {
 
     use super::*;
 
-    use crate::dataplane::brief::Brief;
-    use crate::dataplane::numbers::Numbers;
+    use crate::dataplane::inputs::numbers::Numbers;
+    use crate::dataplane::map_entries::log_text::Brief;
 
     fn service(vips: Vec<Vip>, published: bool) -> view::ServiceItem {
         let port = swarmnet_model::PublishedPort {

@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 
 use swarmnet_ebpf::abi::{Backend, Be32};
 
-use crate::dataplane::sorted_map::SortedMap;
+use crate::dataplane::map_entries::sorted_map::SortedMap;
 
 /// Services by index, backends by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

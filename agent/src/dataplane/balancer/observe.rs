@@ -8,9 +8,9 @@ use swarmnet_ebpf::program::SOCKET_PROGRAM;
 
 use super::slots::Range;
 use super::{ServiceEntry, State};
+use crate::dataplane::inputs::numbers::Numbers;
 use crate::dataplane::kernel::Kernel;
-use crate::dataplane::numbers::Numbers;
-use crate::dataplane::read_extent::ReadExtent;
+use crate::dataplane::map_entries::read_extent::ReadExtent;
 
 /// Returns the services and backends in the maps, limited to the keys of `extent`; services are
 /// read up to the highest index in `numbers`.

@@ -5,7 +5,7 @@ use std::fmt;
 use swarmnet_ebpf::abi::{BE_DOWN, Backend};
 
 use super::{ServiceEntry, State, thin};
-use crate::dataplane::edit::Edit;
+use crate::dataplane::map_entries::changes::Edit;
 
 /// Change of a service, a backend or the socket programs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,7 +102,7 @@ mod tests {
     use swarmnet_ebpf::abi::{BE_ACTIVE, BE_DRAINING};
 
     use super::*;
-    use crate::dataplane::sorted_map::SortedMap;
+    use crate::dataplane::map_entries::sorted_map::SortedMap;
 
     fn state(ids: &[u32], draining: u32) -> State {
         let entry = |id: &u32| {

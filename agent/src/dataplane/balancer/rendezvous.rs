@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use swarmnet_ebpf::abi::{SLOT_PAIRS_MAX, SLOT_SEED};
 
 use super::active::ActiveBackend;
-use crate::dataplane::identity::task_tag;
+use crate::dataplane::policy::identity::task_tag;
 
 /// Returns the slots of backends in the order of their tasks; `None` for more than the programs compare.
 pub(super) fn slots(active: &[ActiveBackend<'_>]) -> Option<Vec<u32>> {

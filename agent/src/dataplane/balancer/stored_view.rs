@@ -41,7 +41,7 @@ mod tests {
     use swarmnet_ebpf::abi::Backend;
 
     use super::*;
-    use crate::dataplane::sorted_map::SortedMap;
+    use crate::dataplane::map_entries::sorted_map::SortedMap;
 
     const ENDED: u32 = 0;
     const LOCAL: u32 = 1;

@@ -16,8 +16,8 @@ use super::plan::Action;
 use super::{
     ALIAS_MTU, HOST_DEVICE, HOST_MAC, HOST_MTU, HOST_PEER, Pair, Uplink, connections, observe,
 };
-use crate::dataplane::edit::Edit;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::dataplane::map_entries::changes::Edit;
 use crate::endpoint_journal::JournalFile;
 use crate::error::chain;
 use crate::host_ports::port_owners::PortId;

@@ -18,7 +18,7 @@ use super::port_addresses::PortAddresses;
 use super::uplinks::{outer_addresses, uplinks};
 use super::{HOST_DEVICE, Pair, State, Uplink, floating, ipv6};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::Endpoint;
 use crate::floating::desired::address_key;

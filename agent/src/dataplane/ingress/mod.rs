@@ -33,7 +33,7 @@ use swarmnet_ebpf::abi::{
 };
 use swarmnet_ebpf::program::Hook;
 
-use crate::dataplane::brief::Brief;
+use crate::dataplane::map_entries::log_text::Brief;
 use crate::netlink::link::Mac;
 use crate::netlink::nft_rules::PortAddress;
 

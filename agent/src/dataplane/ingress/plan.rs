@@ -8,7 +8,7 @@ use swarmnet_ebpf::abi::{
 };
 
 use super::{Pair, State, Uplink};
-use crate::dataplane::edit::Edit;
+use crate::dataplane::map_entries::changes::Edit;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::nft_rules::PortAddress;
 

@@ -7,8 +7,8 @@ use swarmnet_ebpf::program::Hook;
 
 use super::plan::Action;
 use super::{DEVICE, Device};
-use crate::dataplane::edit::Edit;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::dataplane::map_entries::changes::Edit;
 use crate::netlink::link::LinkKind;
 use crate::netlink::sysctl;
 

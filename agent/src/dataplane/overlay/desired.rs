@@ -11,9 +11,9 @@ use swarmnet_model::view::NetworkItem;
 
 use super::{Device, State};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::numbers::ServiceKey;
-use crate::dataplane::placements::Placements;
-use crate::dataplane::sorted_map::SortedMap;
+use crate::dataplane::inputs::numbers::ServiceKey;
+use crate::dataplane::inputs::placements::Placements;
+use crate::dataplane::map_entries::sorted_map::SortedMap;
 use crate::lookup::Cursor;
 use crate::netlink::link::{Framing, Link};
 

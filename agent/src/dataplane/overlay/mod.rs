@@ -1,7 +1,8 @@
 //! Overlay networks: the VXLAN device, the other nodes, and the node of every overlay address.
 //!
 //! Owns: device `swn-vx` with its program, the maps `peers`, `nodes`, `vnis`, `eps`. By the same
-//! entries, the VTEP guard checks the senders of VXLAN packets. Does not own: local devices
+//! entries, the VTEP guard checks the senders of VXLAN packets. Also owns the routes to the other
+//! nodes (`underlay`), the MTU that follows from them, and broadcasts between nodes. Does not own: local devices
 //! (`sandbox`), services.
 //!
 //! Overlays use no table of the host's bridges, forwarding or routing. Inspect: `swarmnet debug
@@ -12,16 +13,19 @@
 //! decides nothing.
 
 pub mod apply;
+pub(super) mod broadcasts;
 pub mod desired;
+pub mod mtu;
 pub mod observe;
 pub mod plan;
+pub mod underlay;
 
 use std::collections::BTreeMap;
 
 use swarmnet_ebpf::abi::{Be32, EP_REMOTE, Ep, EpKey, Node, Peer, VniValue};
 
 use crate::dataplane::encryption;
-use crate::dataplane::sorted_map::SortedMap;
+use crate::dataplane::map_entries::sorted_map::SortedMap;
 use crate::netlink::link::{Link, LinkKind};
 
 /// The node's VXLAN device.

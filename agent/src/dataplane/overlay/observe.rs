@@ -9,7 +9,7 @@ use swarmnet_ebpf::program::Hook;
 
 use super::{DEVICE, Device, State};
 use crate::dataplane::kernel::Kernel;
-use crate::dataplane::read_extent::ReadExtent;
+use crate::dataplane::map_entries::read_extent::ReadExtent;
 use crate::netlink::link::LinkKind;
 
 /// Returns the state of the overlays in the kernel. Of map `nodes`, the indexes up to `nodes_known`

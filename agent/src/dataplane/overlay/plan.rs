@@ -5,8 +5,8 @@ use std::fmt;
 use swarmnet_ebpf::abi::{Be32, EP_LOCAL, Ep, EpKey, Node, Peer, VniValue};
 
 use super::{Device, State};
-use crate::dataplane::brief::Brief;
-use crate::dataplane::edit::Edit;
+use crate::dataplane::map_entries::changes::Edit;
+use crate::dataplane::map_entries::log_text::Brief;
 
 /// Change of the overlays in the kernel.
 #[derive(Clone, Debug, PartialEq, Eq)]

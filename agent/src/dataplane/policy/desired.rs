@@ -17,7 +17,7 @@ use swarmnet_model::view::{assigned, network, peers, services, stack_callers, us
 use swarmnet_model::{NetworkId, NodeView};
 
 use super::{Rule, State};
-use crate::dataplane::identity::{Names, hash, task_tag};
+use crate::dataplane::policy::identity::{Names, hash, task_tag};
 use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 
 /// Id of a policy without rules.

@@ -23,7 +23,7 @@ use tokio::task::spawn_blocking;
 
 use super::desired::node_key;
 use super::resolved::{self, Domains, Shares, with_peers};
-use crate::dataplane::identity::hash;
+use crate::dataplane::policy::identity::hash;
 use crate::dns::egress::EgressPolicy;
 use crate::dns::name::labels;
 use crate::dns::zone::DnsClient;

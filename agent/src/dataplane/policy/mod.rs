@@ -1,13 +1,15 @@
 //! Network policy of this node's endpoints.
 //!
-//! Owns: the maps `ep_policies`, `policy_rules`, `egress_rules`, `resolved`, `flow_names` and `dns_names`.
-//! Does not own: the identities of other nodes' endpoints (`overlay`), the meaning of labels (`model/src/policy`).
+//! Owns: the maps `ep_policies`, `policy_rules`, `egress_rules`, `resolved`, `flow_names` and `dns_names`; the
+//! computation of identities. Does not own: the entries with the identities of other nodes' endpoints (`overlay`),
+//! the meaning of labels (`model/src/policy`).
 //!
 //! The id of a policy is a hash of its rules. A change writes the new rules, then the id of each endpoint, and
 //! then removes the old rules; so no packet meets half of a policy.
 
 pub mod apply;
 pub mod desired;
+pub mod identity;
 pub mod lookups;
 pub mod observe;
 pub mod plan;

@@ -11,7 +11,7 @@ use swarmnet_ebpf::map::{DnsNames, FlowStats, MapError, Maps, ResolvedMap};
 use swarmnet_model::labels::policy::{Entry, Peer, Ports};
 use swarmnet_model::limits::RESOLVED_PER_SERVICE_MAX;
 
-use crate::dataplane::identity::hash;
+use crate::dataplane::policy::identity::hash;
 
 /// Addresses of a service whose policy has no names: they only name its flows.
 const OBSERVED_MAX: usize = 512;

@@ -8,7 +8,7 @@ use swarmnet_model::view::{AssignedTask, Settings};
 use swarmnet_model::{Item, NodeView, TaskId, testing};
 
 use super::{apply::apply, desired::desired, observe::observe, plan::plan};
-use crate::dataplane::identity::{hash, task_tag};
+use crate::dataplane::policy::identity::{hash, task_tag};
 use crate::endpoint_journal::EndpointJournal;
 
 /// Returns a view in which the task `t1` allows these callers.

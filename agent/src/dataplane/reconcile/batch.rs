@@ -5,7 +5,7 @@ use std::fmt;
 use swarmnet_ebpf::abi::{Backend, Ep, EpKey};
 use swarmnet_ebpf::map::{Backends, Eps, MapError, Maps, TypedMap};
 
-use crate::dataplane::edit::Edit;
+use crate::dataplane::map_entries::changes::Edit;
 use crate::dataplane::{balancer, overlay};
 
 /// Most entries per system call, which limits the size of its buffers.

@@ -10,9 +10,9 @@ use swarmnet_ebpf::offload;
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 
-use crate::dataplane::identity::task_tag;
 use crate::dataplane::ingress::claim::claim;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::dataplane::policy::identity::task_tag;
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::{RoundError, RoundResult};
 use crate::dataplane::reconcile::teardown;

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::dataplane::ingress::uplinks::concerns;
-use crate::dataplane::underlay;
+use crate::dataplane::overlay::underlay;
 use crate::error::chain;
 use crate::netlink::NetlinkError;
 use crate::netlink::monitor::{ChangeSignal, Monitor, Subject};

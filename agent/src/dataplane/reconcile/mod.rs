@@ -1,5 +1,5 @@
 //! Reconcile loop of the data plane: wake, observe, plan, apply, report. Between two passes it
-//! handles Join and Leave.
+//! handles Join and Leave. While no daemon runs, `plugin_standby` handles Leave instead.
 //!
 //! A single tokio task applies all plans to the kernel, so a pass never sees half-finished changes
 //! of another pass. A pass repeats until the kernel is as desired: for a device made in one round,
@@ -19,10 +19,12 @@ mod endpoint;
 mod failure_log;
 pub mod host_changes;
 mod memory;
+pub mod numbers_file;
 mod outcome;
 pub mod pass;
 mod pending;
 pub mod plans;
+pub mod plugin_standby;
 mod port_owners;
 mod programs;
 pub mod published;

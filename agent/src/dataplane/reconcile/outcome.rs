@@ -91,7 +91,7 @@ impl Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dataplane::edit::Edit;
+    use crate::dataplane::map_entries::changes::Edit;
     use crate::dataplane::{encryption, overlay};
 
     fn removal(vni: u32) -> Action {

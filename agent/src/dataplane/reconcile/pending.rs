@@ -2,9 +2,9 @@
 
 use swarmnet_model::network::encryption::NodeEncryption;
 
+use crate::dataplane::inputs::placements::Placements;
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::overlay;
-use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::plans::{Action, Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::RoundError;

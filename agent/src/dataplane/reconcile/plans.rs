@@ -8,14 +8,14 @@ use swarmnet_model::view::uses_policy;
 use swarmnet_model::{ServiceId, TaskId};
 
 use crate::dataplane::balancer::apply::ServiceWriter;
-use crate::dataplane::edit::Edit;
 use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::ingress::plan::Action as Ingress;
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::inputs::numbers::NumberedKeys;
+use crate::dataplane::inputs::placements::Placements;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::numbers::NumberedKeys;
-use crate::dataplane::placements::Placements;
-use crate::dataplane::read_extent::{MapKeys, ReadExtent};
+use crate::dataplane::map_entries::changes::Edit;
+use crate::dataplane::map_entries::read_extent::{MapKeys, ReadExtent};
 use crate::dataplane::reconcile::batch::Batch;
 use crate::dataplane::reconcile::scope::{PartialInputs, Scope};
 use crate::dataplane::resets::causes::Causes;

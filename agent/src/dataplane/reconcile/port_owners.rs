@@ -16,8 +16,8 @@ use crate::dataplane::ingress::desired;
 use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::ingress::port_scope::PortScope;
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::inputs::node_rules::NodeRules;
 use crate::dataplane::kernel::Kernel;
-use crate::dataplane::node_rules::NodeRules;
 use crate::dataplane::reconcile::published::send_if_changed;
 
 use crate::host_ports::owners_file;

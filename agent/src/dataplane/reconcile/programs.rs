@@ -7,7 +7,7 @@ use swarmnet_ebpf::program::Dataplane;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use crate::dataplane::loader::{LoadError, Loader};
+use crate::dataplane::kernel::loader::{LoadError, Loader};
 use crate::dataplane::reconcile::failure_log::FailureLog;
 use crate::error::chain;
 

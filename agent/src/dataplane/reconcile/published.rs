@@ -10,13 +10,14 @@ use swarmnet_model::network::encryption::NodeEncryption;
 use tokio::sync::{Notify, watch};
 
 use crate::dataplane::encryption::observe::own_key;
+use crate::dataplane::ingress;
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::mtu::MTU_AT_FIRST;
-use crate::dataplane::node_rules::NodeRules;
+use crate::dataplane::inputs::node_rules::NodeRules;
+use crate::dataplane::overlay::mtu::MTU_AT_FIRST;
 use crate::dataplane::reconcile::outcome::Outcome;
 use crate::dataplane::reconcile::plans::{Action, Plans, RoundInput};
 use crate::dataplane::resets::causes::Causes;
-use crate::dataplane::{gateway_pool, ingress};
+use crate::dataplane::sandbox::gateway_pool;
 use crate::floating::FloatingAddresses;
 use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::snapshot::Snapshot;

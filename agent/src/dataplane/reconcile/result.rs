@@ -3,7 +3,7 @@
 use swarmnet_ebpf::map::MapError;
 
 use crate::dataplane::kernel::ApplyError;
-use crate::dataplane::loader::LoadError;
+use crate::dataplane::kernel::loader::LoadError;
 use crate::error::chain;
 
 /// Result of a round: whether the kernel is as desired.

@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use crate::dataplane::ingress;
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::inputs::placements::Placements;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::outcome::{Blocker, Outcome};
 use crate::dataplane::reconcile::plans::{Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;

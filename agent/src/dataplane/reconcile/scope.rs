@@ -17,9 +17,9 @@ use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy, 
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers};
-use crate::dataplane::placements::Placements;
-use crate::dataplane::read_extent::MapKeys;
+use crate::dataplane::inputs::numbers::{BackendKey, NumberedKeys, Numbers};
+use crate::dataplane::inputs::placements::Placements;
+use crate::dataplane::map_entries::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::Endpoint;
 use crate::lookup::Table;

@@ -7,9 +7,9 @@ use swarmnet_model::view::{Backend, BackendState, NetworkItem, Peer};
 use swarmnet_model::{Attachment, Protocol, PublishMode, PublishedPort, Vip, testing};
 
 use super::*;
-use crate::dataplane::edit::Edit;
-use crate::dataplane::identity::task_tag;
-use crate::dataplane::numbers::Numbers;
+use crate::dataplane::inputs::numbers::Numbers;
+use crate::dataplane::map_entries::changes::Edit;
+use crate::dataplane::policy::identity::task_tag;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::{EndpointJournal, NetworkKind, device_names};
 use crate::netlink::link::{Framing, Link, LinkKind};

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use swarmnet_ebpf::program::Dataplane;
 
 use crate::dataplane::ingress::{self, HOST_DEVICE, HOST_PEER, firewall};
+use crate::dataplane::kernel::resolver_namespace::Namespace;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox::hook_of;
 use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::JournalFile;

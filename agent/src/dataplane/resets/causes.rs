@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_ebpf::abi::{EP_LOCAL, EP_REMOTE, Ep, EpKey};
 
-use crate::dataplane::sorted_map::SortedMap;
+use crate::dataplane::map_entries::sorted_map::SortedMap;
 
 /// Sweeps for an address that has lost its holder. The next holder may need a moment until it can answer.
 const SWEEPS: u8 = 4;

@@ -3,8 +3,8 @@
 //!
 //! Owns: devices `swo…` and `swg…` after Join, the programs on them, host route and neighbour of
 //! gateways, the device `swd…` that leads to the resolver, the maps `ifaces` (without uplinks),
-//! `clients` and `netns`. Does not own: making the pair (`reconcile/endpoint.rs`, during Join), the
-//! inside of the sandbox (the engine; `tracking` and `listener` adjust it).
+//! `clients` and `netns`, and the pool of gateway addresses. Does not own: making the pair
+//! (`reconcile/endpoint.rs`, during Join), the inside of the sandbox (the engine; `tracking` and `listener` adjust it).
 //!
 //! Our devices are recognised by the prefix of their name. A device without a journal entry is
 //! removed, once a complete view has come. Inspect: `ip -d link`, `bpftool map dump pinned
@@ -12,6 +12,7 @@
 
 pub mod apply;
 pub mod desired;
+pub mod gateway_pool;
 pub mod kill_switch;
 pub mod listener;
 pub mod observe;
@@ -25,8 +26,8 @@ use std::net::Ipv4Addr;
 use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
 use swarmnet_ebpf::program::Hook;
 
-use crate::dataplane::brief::Brief;
-use crate::dataplane::resolver_namespace::RESOLVER_PREFIX;
+use crate::dataplane::kernel::resolver_namespace::RESOLVER_PREFIX;
+use crate::dataplane::map_entries::log_text::Brief;
 use crate::netlink::link::Mac;
 
 /// Prefix of host sides of overlay attachments.

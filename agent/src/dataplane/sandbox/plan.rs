@@ -5,7 +5,7 @@ use std::fmt;
 use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
 
 use super::{HostSide, State};
-use crate::dataplane::edit::Edit;
+use crate::dataplane::map_entries::changes::Edit;
 
 /// Change of a host side or of its map entries.
 #[derive(Clone, Debug, PartialEq, Eq)]

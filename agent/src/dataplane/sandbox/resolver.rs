@@ -8,8 +8,8 @@ use std::os::fd::AsFd as _;
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{DNS_CLIENTS, DNS_CLIENTS_PREFIX, NEXT_HOP, RESOLVER, VMAC, task_mac};
 
+use crate::dataplane::kernel::resolver_namespace::Namespace;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::resolver_namespace::Namespace;
 use crate::netlink::Netlink;
 use crate::netlink::addr::Address;
 use crate::netlink::link::VethEnd;

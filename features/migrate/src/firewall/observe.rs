@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
-use swarmnet_agent::dataplane::gateway_pool;
+use swarmnet_agent::dataplane::sandbox::gateway_pool;
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::netlink::sock_diag::SockDiag;

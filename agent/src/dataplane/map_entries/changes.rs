@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::dataplane::brief::Brief;
+use crate::dataplane::map_entries::log_text::Brief;
 
 /// Change of one key: complete and idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]

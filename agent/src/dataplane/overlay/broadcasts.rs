@@ -19,7 +19,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::dataplane::resolver_namespace::Namespace;
+use crate::dataplane::kernel::resolver_namespace::Namespace;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::tunnel_namespace::INNER_PORT;
 use crate::probe::frame::{ETH_IPV4, encapsulated};
@@ -100,7 +100,7 @@ fn clear_udp_checksum(packet: &mut [u8]) -> Option<()> {
 }
 
 /// Sends broadcasts and multicasts to other nodes until `stop` is cancelled.
-pub(super) async fn run(
+pub(crate) async fn run(
     resolver: Arc<Namespace>,
     views: watch::Receiver<Option<ReceivedView>>,
     stop: CancellationToken,

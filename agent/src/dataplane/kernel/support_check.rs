@@ -1,5 +1,4 @@
-//! Trial of the kernel: checks that it supports the data plane, without disturbing a running
-//! daemon.
+//! Checks that the kernel supports the data plane, without disturbing a running daemon.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -16,8 +15,8 @@ use swarmnet_model::defaults::DATA_PATH_PORT;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep};
 
-use super::config::find_cgroup2;
 use super::loader::Attach;
+use crate::dataplane::config::find_cgroup2;
 use crate::netlink::link::VethEnd;
 use crate::netlink::nft::{self, FirewallError};
 use crate::netlink::nft_rules::TableSpec;

@@ -11,9 +11,9 @@ use swarmnet_ebpf::abi::{Identity, VNI_HOST};
 use swarmnet_model::view::{Backend, BackendState, NetworkItem, backends};
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
-use crate::dataplane::identity::{NameHashes, Names, has_policy, task_tag};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
+use crate::dataplane::inputs::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
+use crate::dataplane::policy::identity::{NameHashes, Names, has_policy, task_tag};
 use crate::lookup::{IndexSet, Table, distribute, find_or_add, next_position};
 
 #[derive(Debug)]

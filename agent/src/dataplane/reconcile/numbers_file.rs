@@ -1,4 +1,4 @@
-//! File of the [`crate::dataplane::numbers`], written before a map holds a number.
+//! File of the [`crate::dataplane::inputs::numbers`], written before a map holds a number.
 //!
 //! ```text
 //!   agent/numbers.json   all numbers of a moment
@@ -18,10 +18,10 @@ use swarmnet_ebpf::abi::{Node, SVC_USED};
 use swarmnet_ebpf::map::{Backends, Svc};
 
 use crate::dataplane::balancer;
-use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::numbers::{
+use crate::dataplane::inputs::numbers::{
     BackendKey, NODES_MAX, NumberChange, NumberChanges, NumberedKeys, Numbers, SERVICES_MAX,
 };
+use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::replace_file::replace_unsynced;
 
 /// Numbers of nodes, services and backends in the BPF maps.
@@ -227,7 +227,7 @@ mod tests {
 
     use super::*;
 
-    use crate::dataplane::numbers::ServiceKey;
+    use crate::dataplane::inputs::numbers::ServiceKey;
 
     fn wanted(services: &[&str]) -> NumberedKeys {
         let key = |name: &&str| ServiceKey::Mesh(ServiceId::from_text(*name));

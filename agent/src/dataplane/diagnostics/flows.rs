@@ -12,7 +12,7 @@ use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows, Verdict};
 use swarmnet_model::labels::policy::protocol_name;
 use swarmnet_model::view::{backends, services};
 
-use super::identity::{Names, hash};
+use crate::dataplane::policy::identity::{Names, hash};
 
 /// Returns the flows, and the names of the node's own endpoints.
 pub(crate) fn read(maps: &Maps, view: &NodeView) -> Result<NodeFlows, MapError> {
@@ -62,7 +62,7 @@ pub(crate) fn read(maps: &Maps, view: &NodeView) -> Result<NodeFlows, MapError> 
 }
 
 /// Returns the recent calls that were denied or have met a closed port, the most frequent first.
-pub(super) fn failed_calls(maps: &Maps, view: &NodeView) -> Vec<Flow> {
+pub(crate) fn failed_calls(maps: &Maps, view: &NodeView) -> Vec<Flow> {
     // Maps that cannot be read have an alert of their own.
     let mut flows = read(maps, view).unwrap_or_default().flows;
     flows.retain(|flow| {

@@ -13,7 +13,7 @@ use swarmnet_model::view::{network, tasks};
 use crate::endpoint_journal::EndpointJournal;
 
 /// Returns the refusals of clients first, and then the most frequent ones.
-pub(super) fn recent(maps: &Maps, view: &NodeView, journal: &EndpointJournal) -> Vec<Refusal> {
+pub(crate) fn recent(maps: &Maps, view: &NodeView, journal: &EndpointJournal) -> Vec<Refusal> {
     let mut owners = BTreeMap::new();
     for (task, gateway) in &journal.gateways {
         owners.insert((VNI_HOST, *gateway), task);

@@ -1,4 +1,8 @@
 //! Bans of this node: changes of its lists, and the map `bans`, which has all lists together. No manager knows them.
+//!
+//! Owns: the lists, their files and the map. Does not own: the end of a banned client's connections (`resets`).
+
+mod files;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,8 +27,8 @@ use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::ban_files::{self, DamagedList};
-use super::resets::causes::Causes;
+use self::files::DamagedList;
+use crate::dataplane::resets::causes::Causes;
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
 
@@ -65,7 +69,7 @@ impl BanFile {
     /// # Errors
     /// A file cannot be read, and the map only gains the other lists; or the kernel refused.
     pub fn restore(&self, maps: &Maps) -> Result<(), BanError> {
-        let (lists, mut damaged) = ban_files::read(&self.path);
+        let (lists, mut damaged) = files::read(&self.path);
         let Some(error) = damaged.pop() else {
             return Ok(self.apply(maps, &entries(&lists), &observe(maps)?)?);
         };
@@ -153,7 +157,7 @@ impl Bans {
         let maps = maps.ok_or_else(|| {
             CallError::api(Code::FailedPrecondition, "this node has no data plane yet")
         })?;
-        let (mut lists, mut damaged) = ban_files::read(&file.path);
+        let (mut lists, mut damaged) = files::read(&file.path);
         damaged.retain(|file| !unstored.contains_key(&file.list));
         lists.extend(unstored.clone());
         let is_repair =
@@ -200,12 +204,9 @@ impl Bans {
 
     fn store(&self, unstored: &mut BanLists) -> Result<(), BanError> {
         while let Some(list) = unstored.first_entry() {
-            if let Err(error) = ban_files::write(&self.file.path, list.key(), list.get()) {
+            if let Err(error) = files::write(&self.file.path, list.key(), list.get()) {
                 self.write_failed.notify_one();
-                return Err(BanError::Write(
-                    ban_files::path_of(&self.file.path, list.key()),
-                    error,
-                ));
+                return Err(BanError::Write(files::path_of(&self.file.path, list.key()), error));
             }
             list.remove();
         }
@@ -225,7 +226,7 @@ impl Bans {
     /// Returns the alert about bans that a reboot would lose, or has lost. Blocks for the disk.
     pub fn alert(&self, host: &str) -> Option<Alert> {
         if let Some(list) = self.unstored().keys().next() {
-            let path = ban_files::path_of(&self.file.path, list);
+            let path = files::path_of(&self.file.path, list);
             let effect = "a restart of the daemon would undo the last changes";
             return Some(Alert::risk(
                 AlertCode::BansNotSaved,
@@ -235,7 +236,7 @@ impl Bans {
                 "free up disk space: df; docker system prune",
             ));
         }
-        let (_, mut damaged) = ban_files::read(&self.file.path);
+        let (_, mut damaged) = files::read(&self.file.path);
         let DamagedList { list, path, .. } = damaged.pop()?;
         let what = format!("the bans in {} cannot be read", path.display());
         let effect = "bans cannot be changed, and those of this list end with a reboot";

@@ -19,7 +19,7 @@ const DELAY: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// Sweeps after each change of `generation`. `loaded` holds the maps in use.
-pub(super) async fn run(
+pub(crate) async fn run(
     loaded: watch::Receiver<Option<Maps>>,
     mut generation: watch::Receiver<u64>,
 ) {

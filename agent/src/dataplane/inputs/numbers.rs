@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize, Serializer};
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
-use crate::dataplane::sorted_map::SortedMap;
+use crate::dataplane::map_entries::sorted_map::SortedMap;
 
 /// Indexes of map `nodes` for the clear tunnel; index 0 is this node.
 pub const NODES_MAX: u32 = swarmnet_ebpf::abi::NODE_ENCRYPTED;

@@ -22,7 +22,7 @@ const STALE_ADDRESS: &str = "ENDPOINT_GONE";
 
 /// Reads the drop counters and the files in `directory`; `pending` are the changes that a pass
 /// would make now.
-pub(super) fn inspect(
+pub(crate) fn inspect(
     pending: Result<Vec<PendingChange>, DataPlaneError>,
     maps: Option<&Maps>,
     directory: &Path,
@@ -69,7 +69,7 @@ fn open_ports(maps: &Maps) -> Vec<u16> {
 }
 
 /// Returns the number of dropped packets by reason.
-pub(super) fn drops(maps: &Maps) -> Vec<(&'static str, u64)> {
+pub(crate) fn drops(maps: &Maps) -> Vec<(&'static str, u64)> {
     let counted = counts(maps).unwrap_or_default();
     counted.iter().map(|drop| (drop.reason.name, drop.count.packets)).collect()
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use swarmnet_ebpf::program::{AttachMode, Dataplane, DataplaneError, Options};
 use swarmnet_ebpf::{features, sizes};
 
-use super::bans::BanFile;
+use crate::dataplane::bans::BanFile;
 use crate::error::chain;
 
 /// Attach method for programs on devices.
@@ -27,7 +27,7 @@ impl Attach {
         self != Self::Tcx || features::has_tcx()
     }
 
-    pub(super) fn mode(self) -> AttachMode {
+    pub(crate) fn mode(self) -> AttachMode {
         match self {
             Self::Auto => AttachMode::Auto,
             Self::Tcx => AttachMode::Tcx,

@@ -1,4 +1,11 @@
 //! Access of the subsystems to the kernel: programs, maps, netlink, and one snapshot of the host.
+//!
+//! Owns: loading the programs (`loader`), the handle of the resolver's namespace, and the check that a kernel
+//! supports the data plane (`support_check`). Does not own: what the subsystems write to the kernel.
+
+pub mod loader;
+pub mod resolver_namespace;
+pub mod support_check;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -7,8 +14,8 @@ use std::sync::Arc;
 use swarmnet_ebpf::map::{MapError, Maps, TypedMap};
 use swarmnet_ebpf::program::{Dataplane, DataplaneError, Hook};
 
-use crate::dataplane::edit::Edit;
-use crate::dataplane::resolver_namespace::Namespace;
+use self::resolver_namespace::Namespace;
+use crate::dataplane::map_entries::changes::Edit;
 use crate::netlink::forwarding::ForwardingError;
 use crate::netlink::nft_rules::PortAddress;
 use crate::netlink::snapshot::Snapshot;

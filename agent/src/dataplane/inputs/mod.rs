@@ -1,4 +1,11 @@
 //! Pure: inputs of one pass of the data plane, with the questions that its planners ask.
+//!
+//! Owns: the data that several planners read: this node's rules for ports, the numbers in the maps, and the
+//! placements of backends. Does not own: collecting and storing this data (`reconcile`).
+
+pub mod node_rules;
+pub mod numbers;
+pub mod placements;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -15,8 +22,8 @@ use swarmnet_model::view::{
 };
 use swarmnet_model::{NetworkId, NodeId, NodeView, Protocol, ServiceId, TaskId};
 
-use crate::dataplane::node_rules::NodeRules;
-use crate::dataplane::numbers::Numbers;
+use self::node_rules::NodeRules;
+use self::numbers::Numbers;
 use crate::endpoint_journal::{Endpoint, EndpointJournal, device_names};
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::ipv6::Route6;
