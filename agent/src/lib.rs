@@ -39,7 +39,8 @@
 //! - `files` keeps the secrets and configs of tasks in memory, and provides their read-only API sockets.
 //! - `task_streams` opens sockets inside tasks, for captures and port forwarding.
 //! - `dns` resolves names, `logs` sends log lines, and `probe` runs the connectivity test.
-//! - `firewall` reads the operator's rules as typed data, to detect them and to predict their verdict for diagnosis.
+//! - `firewall` writes swarmnet's rules for nft and iptables. It also reads the operator's rules, to detect them and to
+//!   predict their verdict for diagnosis.
 //! - `host_ports` tracks the published ports that programs on the host use.
 //! - `etc_files` writes the `/etc` files of containers.
 //! - `endpoint_journal` records the engine's networks and endpoints.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use async_trait::async_trait;
 use futures::stream::{self, BoxStream};
-use swarmnet_agent::firewall::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_engine_api::LocalNode;
 use swarmnet_migrate::{Addresses, Host, RunningNode, Settings, StateFiles};

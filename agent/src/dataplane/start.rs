@@ -29,7 +29,7 @@ use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
 use crate::etc_files::TaskFiles;
 use crate::floating::{self};
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 use crate::plugin::wire_up::Plugin;
 use crate::probe::{self, ProbeInputs, TestRequest};
 use crate::wiring::commands::ReconcileChannels;

@@ -32,7 +32,7 @@ use super::parties::Parties;
 use super::program::{PortAccess, served};
 use super::{frame, policy};
 use crate::endpoint_journal::Endpoint;
-use crate::firewall::evaluate::Verdict;
+use crate::firewall::read::evaluate::Verdict;
 
 /// Highest number of devices on the way of a packet: the caller's device, the callee's, and back.
 const DEVICES_MAX: usize = 4;

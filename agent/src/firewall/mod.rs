@@ -1,20 +1,10 @@
-//! Firewall rules of other programs on this host, as typed data.
+//! Firewall of this host: all code that runs nft or iptables.
 //!
-//! The data plane asks only whether such rules exist ([`foreign`]); the kernel evaluates them.
-//! Diagnosis predicts their verdict for a packet ([`paths`]), and may answer "unknown".
+//! Owns: reading the host's rules ([`read`]), writing swarmnet's own ([`mod@write`]), and the child processes for both
+//! ([`program`]). Does not own: when the rules are read and written (`dataplane/ingress/firewall.rs`).
 //!
-//! ```text
-//!   iptables-save ─┐              ┌─► foreign ─► fast path, or netfilter
-//!   nft --json ────┼─► Ruleset ───┤
-//!   routes ────────┘              └─► evaluate ─► paths ─► status, check-config, trace, move
-//! ```
+//! `read` uses the names of `write` to recognize swarmnet's rules. `write` does not use `read`.
 
-pub mod evaluate;
-pub mod foreign;
-pub mod from_iptables;
-pub mod from_nft;
-pub mod paths;
+pub mod program;
 pub mod read;
-pub mod ruleset;
-#[cfg(test)]
-mod tests;
+pub mod write;

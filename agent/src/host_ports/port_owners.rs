@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::diag_message::{Listener, UDP};
-use crate::netlink::nft_rules::PortAddress;
 
 /// Time that a port is kept for a system service that does not listen while the daemon runs.
 const SERVICE_KEPT: Duration = Duration::from_secs(24 * 3600);

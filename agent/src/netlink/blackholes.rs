@@ -8,7 +8,7 @@ use rtnetlink::packet_core::NLM_F_DUMP;
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
 
 use super::exchange::Exchange;
-use super::nft_table::Family;
+use super::family::Family;
 
 /// Types blackhole, unreachable and prohibit. The actions of rules have the same numbers.
 const DISCARDING: RangeInclusive<u8> = RTN_BLACKHOLE..=RTN_PROHIBIT;

@@ -9,7 +9,7 @@ use rtnetlink::sys::protocols::NETLINK_NETFILTER;
 use super::attributes::{attribute, find, nested};
 use super::diag_message::TCP;
 use super::exchange::Exchange;
-use super::nft_table::Family;
+use super::family::Family;
 
 // Messages and attributes of linux/netfilter/nfnetlink_conntrack.h. A pair has source and destination.
 const CT_NEW: u16 = 0x100;

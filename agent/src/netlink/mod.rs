@@ -1,8 +1,7 @@
-//! Typed kernel configuration: links, addresses, routes, neighbours, namespaces, sockets, the nft
-//! table.
+//! Typed kernel configuration: links, addresses, routes, neighbours, namespaces, sockets.
 //!
-//! Owns: the only raw netlink attributes and the only child processes of the agent. Does not own:
-//! the choice of devices (`sandbox`, `overlay`, `ingress`).
+//! Owns: the only raw netlink attributes of the agent. Does not own: the choice of devices
+//! (`sandbox`, `overlay`, `ingress`), the rules of nft and iptables (`firewall`).
 //!
 //! Every call ends within [`CALL_TIMEOUT`]. Reads list all objects and filter, because a list of a
 //! few hundred devices costs less than one look-up per device; IPv6 routes are looked up. Test: `agent/tests/host/netlink.rs`
@@ -13,20 +12,14 @@ mod attributes;
 pub mod blackholes;
 pub mod conntrack;
 pub mod diag_message;
-pub mod engine_resolver;
 mod exchange;
-pub mod forwarding;
+pub mod family;
 mod gateway_routes6;
-pub mod iptables;
 pub mod ipv6;
 pub mod link;
 pub mod monitor;
 pub mod neighbor;
 pub mod netns;
-pub mod nft;
-pub mod nft_ports;
-pub mod nft_rules;
-pub mod nft_table;
 pub mod protocol;
 pub mod route;
 pub mod snapshot;

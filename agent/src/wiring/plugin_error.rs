@@ -3,7 +3,7 @@
 use std::io;
 use std::net::Ipv4Addr;
 
-use crate::netlink::nft_rules::PortAddress;
+use crate::firewall::write::nft_rules::PortAddress;
 
 /// Failed plugin call; the engine shows the text to its user.
 #[derive(Debug, thiserror::Error)]

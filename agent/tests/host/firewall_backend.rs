@@ -1,8 +1,8 @@
 //! Our accepts and the reader of rules, in the states that the engine's firewall backends leave.
 
 use swarmnet_agent::firewall::read::read;
-use swarmnet_agent::netlink::iptables;
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::firewall::write::iptables;
+use swarmnet_agent::netlink::family::Family;
 
 use crate::test_host::{on_a_new_host, run};
 

@@ -4,18 +4,19 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::time::Instant;
 
-use swarmnet_agent::netlink::engine_resolver::untrack;
+use swarmnet_agent::firewall::write::engine_resolver::untrack;
+use swarmnet_agent::firewall::write::nft_ports::ServedPort;
+use swarmnet_agent::firewall::write::nft_rules::TableSpec;
+use swarmnet_agent::firewall::write::{iptables, nft};
+use swarmnet_agent::netlink::family::Family;
 use swarmnet_agent::netlink::ipv6::ROUTES6_MAX;
 use swarmnet_agent::netlink::link::{Framing, LinkKind, VethEnd};
 use swarmnet_agent::netlink::monitor::{ChangeSignal, HostChange, Monitor, Subject};
 use swarmnet_agent::netlink::neighbor::Neighbor;
-use swarmnet_agent::netlink::nft_ports::ServedPort;
-use swarmnet_agent::netlink::nft_rules::TableSpec;
-use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_agent::netlink::route::{HostRoute, OnlinkRoute, ResolvedRoute};
 use swarmnet_agent::netlink::snapshot::Snapshot;
 use swarmnet_agent::netlink::sock_diag::SockDiag;
-use swarmnet_agent::netlink::{Netlink, blackholes, iptables, netns, nft, sysctl, xfrm};
+use swarmnet_agent::netlink::{Netlink, blackholes, netns, sysctl, xfrm};
 use swarmnet_model::Protocol;
 
 use crate::test_host::{on_a_new_host, run, try_run};

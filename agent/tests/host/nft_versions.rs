@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use swarmnet_agent::firewall::evaluate::Verdict;
-use swarmnet_agent::firewall::paths::Incoming;
+use swarmnet_agent::firewall::read::evaluate::Verdict;
+use swarmnet_agent::firewall::read::paths::Incoming;
 use swarmnet_agent::firewall::read::read;
-use swarmnet_agent::netlink::forwarding::{self, NoRoutingTables};
-use swarmnet_agent::netlink::nft;
-use swarmnet_agent::netlink::nft_ports::ServedPort;
-use swarmnet_agent::netlink::nft_rules::TableSpec;
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::firewall::write::forwarding::{self, NoRoutingTables};
+use swarmnet_agent::firewall::write::nft;
+use swarmnet_agent::firewall::write::nft_ports::ServedPort;
+use swarmnet_agent::firewall::write::nft_rules::TableSpec;
+use swarmnet_agent::netlink::family::Family;
 use swarmnet_model::Protocol;
 
 use crate::netlink::{published_at, table};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ipnetwork::Ipv4Network;
-use swarmnet_agent::firewall::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_docker_client::ApiFailure;
 use swarmnet_engine_api::LocalNode;
 use swarmnet_model::diagnostics::health::Alert;

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use swarmnet_agent::firewall::evaluate::Verdict;
-use swarmnet_agent::firewall::paths::Incoming;
-use swarmnet_agent::firewall::ruleset::{Hook, NameField, Ruleset, Table};
+use swarmnet_agent::firewall::read::evaluate::Verdict;
+use swarmnet_agent::firewall::read::paths::Incoming;
+use swarmnet_agent::firewall::read::ruleset::{Hook, NameField, Ruleset, Table};
 use swarmnet_model::Protocol;
 
 /// Rules of the host, and the ways by which other nodes come.

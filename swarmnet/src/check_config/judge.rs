@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::kernel::support_check::TunnelSource;
-use swarmnet_agent::firewall::evaluate::Verdict;
+use swarmnet_agent::firewall::read::evaluate::Verdict;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
 use swarmnet_model::diagnostics::health::{Alert, Severity};

@@ -1,8 +1,8 @@
 //! Tests of the findings of `check-config`.
 
 use serde_json::json;
-use swarmnet_agent::firewall::{from_iptables, from_nft};
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::firewall::read::{from_iptables, from_nft};
+use swarmnet_agent::netlink::family::Family;
 
 use super::*;
 use crate::check_config::firewall::Peer;

@@ -12,7 +12,7 @@ use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::debug::tunnels::{self, Tunnel};
 use swarmnet_agent::floating::hook_alert;
 use swarmnet_agent::host_ports::socket_programs;
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::netlink::family::Family;
 use swarmnet_agent::netlink::{Netlink, sysctl};
 use swarmnet_docker_client::Api;
 use swarmnet_model::Protocol;

@@ -1,8 +1,9 @@
 //! `swarmnet enable-forwarding`, for the unit of an engine with the nftables backend.
 
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::firewall::write::forwarding;
+use swarmnet_agent::netlink::Netlink;
+use swarmnet_agent::netlink::family::Family;
 use swarmnet_agent::netlink::snapshot::Snapshot;
-use swarmnet_agent::netlink::{Netlink, forwarding};
 
 pub(super) fn run() -> anyhow::Result<()> {
     super::api::runtime()?.block_on(async {

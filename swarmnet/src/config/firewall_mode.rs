@@ -1,7 +1,7 @@
 //! Default of the option `firewall`. A node that was in a swarm before the option existed keeps `bypass`,
 //! so that an upgrade closes no port. Every other node has `auto`.
 
-use swarmnet_agent::firewall::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::foreign::FirewallMode;
 
 use crate::config::Config;
 use crate::files::{self, PUBLIC, StateError};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::inputs::node_rules::{BadPort, NodeRules};
-use swarmnet_agent::firewall::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_model::labels::value::prefixes;
 use swarmnet_model::spelling;
 

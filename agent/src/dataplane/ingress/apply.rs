@@ -20,14 +20,15 @@ use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::map_entries::changes::Edit;
 use crate::endpoint_journal::JournalFile;
 use crate::error::chain;
+use crate::firewall::write::forwarding;
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::addr::Address;
+use crate::netlink::family::Family;
 use crate::netlink::link::VethEnd;
 use crate::netlink::neighbor::Neighbor;
-use crate::netlink::nft_rules::PortAddress;
-use crate::netlink::nft_table::Family;
 use crate::netlink::route::{HostRoute, OnlinkRoute};
-use crate::netlink::{forwarding, sysctl};
+use crate::netlink::sysctl;
 
 /// Applies an action.
 ///

@@ -14,13 +14,13 @@ use swarmnet_ebpf::map::{
 };
 
 use super::served_ports;
+use crate::firewall::write::nft_ports::dnat_address;
+use crate::firewall::write::nft_rules::TableSpec;
 use crate::floating::desired::address_key;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::conntrack::{Connection, Conntrack, Tuple};
 use crate::netlink::diag_message::{TCP, UDP};
-use crate::netlink::nft_ports::dnat_address;
-use crate::netlink::nft_rules::TableSpec;
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 
 /// Failed access to one of the two tables.
 #[derive(Debug, thiserror::Error)]

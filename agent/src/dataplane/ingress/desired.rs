@@ -21,13 +21,13 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::Endpoint;
+use crate::firewall::write::nft_ports::ServedPort;
+use crate::firewall::write::nft_rules::TableSpec;
 use crate::floating::desired::address_key;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::diag_message::TCP;
+use crate::netlink::family::Family;
 use crate::netlink::link::{Link, LinkKind};
-use crate::netlink::nft_ports::ServedPort;
-use crate::netlink::nft_rules::TableSpec;
-use crate::netlink::nft_table::Family;
 
 /// Most reserved ports: long ranges must leave ephemeral ports to the host's own connections.
 const RESERVED_MAX: usize = 8_192;

@@ -22,13 +22,15 @@ use tokio::time::{sleep, timeout};
 
 use super::connections::{self, ConnectionError};
 use crate::error::chain;
-use crate::firewall::read::read;
-use crate::netlink::forwarding::NoRoutingTables;
+use crate::firewall::program::FirewallError;
+use crate::firewall::read::{listings, read};
+use crate::firewall::write::forwarding::NoRoutingTables;
+use crate::firewall::write::iptables;
+use crate::firewall::write::nft;
+use crate::firewall::write::nft_rules::TableSpec;
+use crate::netlink::family::Family;
 use crate::netlink::monitor::{ChangeSignal, Subject};
-use crate::netlink::nft::{self, FirewallError};
-use crate::netlink::nft_rules::TableSpec;
-use crate::netlink::nft_table::Family;
-use crate::netlink::{iptables, sysctl};
+use crate::netlink::sysctl;
 
 /// Shortest pause between two checks; a check costs a few short-lived processes.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -55,7 +57,7 @@ impl RuleChanges {
         let Some([rules, routes]) = &self.0 else { return sleep(POLL_PERIOD).await };
         let legacy = async {
             sleep(POLL_PERIOD).await;
-            while !Family::BOTH.into_iter().any(iptables::has_legacy_tables) {
+            while !Family::BOTH.into_iter().any(listings::has_legacy_tables) {
                 sleep(POLL_PERIOD).await;
             }
         };

@@ -34,8 +34,8 @@ use swarmnet_ebpf::abi::{
 use swarmnet_ebpf::program::Hook;
 
 use crate::dataplane::map_entries::log_text::Brief;
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::link::Mac;
-use crate::netlink::nft_rules::PortAddress;
 
 /// Host end of the veth pair that brings host processes into the mesh.
 pub const HOST_DEVICE: &str = "swn-host";

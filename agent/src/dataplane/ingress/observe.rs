@@ -11,7 +11,7 @@ use swarmnet_ebpf::program::Hook;
 
 use super::{HOST_DEVICE, HOST_MAC, HOST_PEER, Pair, State, Uplink};
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::netlink::nft_rules::PortAddress;
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::sysctl;
 
 /// Returns the state of ingress in the kernel. `held` are our placeholders. `reserved` are the

@@ -12,8 +12,8 @@ use nix::sys::stat::fstat;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use swarmnet_ebpf::abi::PLACEHOLDER_MARK;
 
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::diag_message::{TCP, UDP};
-use crate::netlink::nft_rules::PortAddress;
 
 /// Placeholder sockets of this node, by port and address.
 #[derive(Debug, Default)]

@@ -9,8 +9,8 @@ use swarmnet_ebpf::abi::{
 
 use super::{Pair, State, Uplink};
 use crate::dataplane::map_entries::changes::Edit;
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::host_ports::port_owners::PortId;
-use crate::netlink::nft_rules::PortAddress;
 
 /// Change of the ingress state in the kernel.
 #[derive(Clone, Debug, PartialEq, Eq)]

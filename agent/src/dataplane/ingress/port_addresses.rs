@@ -10,9 +10,9 @@ use swarmnet_ebpf::alias::{host_alias, is_host_alias};
 
 use super::ipv6;
 use crate::dataplane::inputs::Inputs;
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::diag_message::TCP;
-use crate::netlink::nft_rules::PortAddress;
 
 /// Highest number of placeholder sockets per port: a port that is not served at all addresses has
 /// one per address, and some systems keep thousands of addresses.

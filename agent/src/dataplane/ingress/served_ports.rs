@@ -9,8 +9,8 @@ use swarmnet_model::view::services;
 use swarmnet_model::{NodeView, Protocol};
 
 use super::port_addresses::is_guard_key;
+use crate::firewall::write::nft_ports::ServedPort;
 use crate::floating::desired::address_key;
-use crate::netlink::nft_ports::ServedPort;
 
 /// Returns map `ports` without the entries for the bind guard.
 ///

@@ -10,9 +10,9 @@ use swarmnet_model::network::encryption::ENCRYPTION_PORT;
 use swarmnet_model::protocol::{PortRange, Protocol};
 use swarmnet_model::spelling;
 
-use crate::firewall::foreign::FirewallMode;
+use crate::firewall::read::foreign::FirewallMode;
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 
 /// Rules of this node for published ports and the tunnel: from its configuration file, and from the
 /// programs of its host.

@@ -16,8 +16,8 @@ use swarmnet_ebpf::program::{Dataplane, DataplaneError, Hook};
 
 use self::resolver_namespace::Namespace;
 use crate::dataplane::map_entries::changes::Edit;
-use crate::netlink::forwarding::ForwardingError;
-use crate::netlink::nft_rules::PortAddress;
+use crate::firewall::write::forwarding::ForwardingError;
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::snapshot::Snapshot;
 use crate::netlink::{Netlink, NetlinkError};
 

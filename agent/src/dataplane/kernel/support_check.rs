@@ -17,9 +17,10 @@ use tokio::time::{Instant, sleep};
 
 use super::loader::Attach;
 use crate::dataplane::config::find_cgroup2;
+use crate::firewall::program::FirewallError;
+use crate::firewall::write::nft;
+use crate::firewall::write::nft_rules::TableSpec;
 use crate::netlink::link::VethEnd;
-use crate::netlink::nft::{self, FirewallError};
-use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{Netlink, NetlinkError};
 use crate::probe::frame::datagram;
 

@@ -20,12 +20,12 @@ use crate::dataplane::inputs::node_rules::NodeRules;
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::reconcile::published::send_if_changed;
 
+use crate::firewall::write::nft_rules::PortAddress;
 use crate::host_ports::owners_file;
 use crate::host_ports::port_owners::{EPHEMERAL, Owner, PortId, PortOwners};
 use crate::host_ports::socket_programs::programs;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::diag_message::Listener;
-use crate::netlink::nft_rules::PortAddress;
 use crate::netlink::sock_diag::SockDiag;
 use crate::netlink::sysctl;
 

@@ -18,8 +18,8 @@ use crate::dataplane::reconcile::outcome::Outcome;
 use crate::dataplane::reconcile::plans::{Action, Plans, RoundInput};
 use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::sandbox::gateway_pool;
+use crate::firewall::write::nft_rules::TableSpec;
 use crate::floating::FloatingAddresses;
-use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::snapshot::Snapshot;
 
 /// Channels with the results. Only the methods below send on them, and the bans on `resets`.

@@ -29,7 +29,7 @@ use crate::endpoint_journal::{Endpoint, JournalFile, device_names};
 use crate::host_ports::port_owners::Owner;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::Netlink;
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 use crate::netlink::snapshot::Snapshot;
 
 /// Channels and tables that the reconciler shares with other parts of the agent.

@@ -17,7 +17,7 @@ use crate::dataplane::reconcile::plans::{Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::{RoundError, RoundResult};
 use crate::dataplane::reconcile::scope::{Scope, SettledView};
-use crate::netlink::nft;
+use crate::firewall::write::nft;
 
 /// Highest number of changes that are logged one by one; a longer plan is logged as one line.
 const LOGGED_MAX: usize = 32;

@@ -9,8 +9,8 @@ use swarmnet_model::PublishMode;
 use super::{GatewayRoute, HostSide, State};
 use crate::dataplane::inputs::Inputs;
 use crate::endpoint_journal::Endpoint;
+use crate::netlink::family::Family;
 use crate::netlink::link::Link;
-use crate::netlink::nft_table::Family;
 
 /// Returns the desired state for the joined endpoints. Endpoints without a device are left out,
 /// because only a new Join can give a running container a new device.

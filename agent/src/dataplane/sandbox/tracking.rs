@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::netlink::engine_resolver::untrack;
+use crate::firewall::write::engine_resolver::untrack;
 
 /// Pause before the first check of a sandbox, and between the first two checks; it doubles up to
 /// [`POLL_INTERVAL`]. An engine that starts many containers needs about as long to write its rules, and

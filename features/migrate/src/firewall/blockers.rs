@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 
-use swarmnet_agent::firewall::evaluate::Verdict;
-use swarmnet_agent::firewall::foreign::FirewallMode;
-use swarmnet_agent::firewall::paths::{Incoming, public_address, service_end};
-use swarmnet_agent::firewall::ruleset::NumberField::{
+use swarmnet_agent::firewall::read::evaluate::Verdict;
+use swarmnet_agent::firewall::read::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::paths::{Incoming, public_address, service_end};
+use swarmnet_agent::firewall::read::ruleset::NumberField::{
     self, DestinationPort, OriginalPort, Source, SourcePort,
 };
-use swarmnet_agent::netlink::nft_ports::dnat_address;
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::firewall::write::nft_ports::dnat_address;
+use swarmnet_agent::netlink::family::Family;
 use swarmnet_model::migrate::Blocker;
 
 use super::NodeFirewall;

@@ -14,8 +14,8 @@ mod tests;
 use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
-use swarmnet_agent::firewall::foreign::FirewallMode;
-use swarmnet_agent::firewall::ruleset::Ruleset;
+use swarmnet_agent::firewall::read::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::ruleset::Ruleset;
 
 use ports::DockerPort;
 pub(crate) use ports::announced_port;

@@ -1,10 +1,10 @@
 //! Pure: names the firewall rules that will not match tasks after a move, with their replacements.
 
-use swarmnet_agent::firewall::ruleset::NameField::{InInterface, OutInterface};
-use swarmnet_agent::firewall::ruleset::NumberField::{self, Destination, Source};
-use swarmnet_agent::firewall::ruleset::{Rule, fits, number_of};
-use swarmnet_agent::netlink::nft_ports::dnat_address;
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::firewall::read::ruleset::NameField::{InInterface, OutInterface};
+use swarmnet_agent::firewall::read::ruleset::NumberField::{self, Destination, Source};
+use swarmnet_agent::firewall::read::ruleset::{Rule, fits, number_of};
+use swarmnet_agent::firewall::write::nft_ports::dnat_address;
+use swarmnet_agent::netlink::family::Family;
 
 use super::{BRIDGE, NodeFirewall};
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::Context;
 use ipnetwork::IpNetwork;
-use swarmnet_agent::firewall::evaluate::End;
+use swarmnet_agent::firewall::read::evaluate::End;
 use swarmnet_agent::netlink::diag_message::Listener;
 use swarmnet_docker_client::objects::{ContainerSummary, ListedPort, Network, Service};
 use swarmnet_model::Protocol;

@@ -1,10 +1,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::{from_value, json};
-use swarmnet_agent::firewall::from_iptables::tables;
-use swarmnet_agent::firewall::from_nft;
+use swarmnet_agent::firewall::read::from_iptables::tables;
+use swarmnet_agent::firewall::read::from_nft;
 use swarmnet_agent::netlink::diag_message::Listener;
-use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::netlink::family::Family;
 use swarmnet_model::Protocol::{Sctp, Tcp, Udp};
 
 use super::*;

@@ -6,7 +6,7 @@ use super::evaluate::{End, Verdict};
 use super::from_iptables::tables;
 use super::paths::{Incoming, egress};
 use super::ruleset::Ruleset;
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 
 /// Rules of the engines 20.10 and 28, and of swarmnet. Other lines replace the words in capitals.
 const HOST: &str = "*raw

@@ -8,10 +8,11 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use super::nft::{self, FirewallError};
+use super::nft;
 use super::nft_rules::no_routing_table;
-use super::nft_table::Family;
-use super::sysctl;
+use crate::firewall::program::{FirewallError, run};
+use crate::netlink::family::Family;
+use crate::netlink::sysctl;
 
 /// Reason why forwarding stays off.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +50,7 @@ impl NoRoutingTables {
     /// # Errors
     /// `FirewallError`.
     pub async fn keep(&mut self, outer_bridges: &BTreeSet<String>) -> Result<(), FirewallError> {
-        let listed = nft::run("nft", &["list", "tables"], "").await?;
+        let listed = run("nft", &["list", "tables"], "").await?;
         for family in [Family::Ipv4, Family::Ipv6] {
             let table = no_routing_table(family, outer_bridges);
             if !self.0.contains(&family) && listed.lines().any(|line| line == table.title()) {

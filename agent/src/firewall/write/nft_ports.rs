@@ -9,7 +9,8 @@ use std::net::IpAddr;
 use swarmnet_ebpf::abi::{DNAT_ADDR, gateway6};
 use swarmnet_model::Protocol;
 
-use super::nft_table::{Chain, Family, PortSet, port_values, set_of};
+use super::nft_table::{Chain, PortSet, port_values, set_of};
+use crate::netlink::family::Family;
 
 const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
 

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use super::ruleset::{
     Action, Chain, Hook, Match, NameField, NumberField, Rule, Table, Test, protocol_named, range_of,
 };
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 
 /// Targets after which the next rule follows.
 const NO_VERDICTS: [&str; 13] = [

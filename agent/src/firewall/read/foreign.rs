@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 
 use super::ruleset::NameField::{InInterface, OutInterface};
 use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table};
-use crate::netlink::iptables::{ENGINE_CHAIN, EngineRules, FORMER_RULES, OWN_CHAIN, USER_CHAIN};
+use crate::firewall::write::iptables::{
+    ENGINE_CHAIN, EngineRules, FORMER_RULES, OWN_CHAIN, USER_CHAIN,
+};
+use crate::firewall::write::nft::ENGINE_TABLE;
+use crate::netlink::family::Family;
 use crate::netlink::link::is_engine_bridge;
-use crate::netlink::nft::ENGINE_TABLE;
-use crate::netlink::nft_table::Family;
 
 /// Chains that the engine fills.
 const ENGINE_CHAINS: [&str; 8] = [

@@ -1,11 +1,32 @@
-//! Reads the rules of this host.
+//! Reads the firewall rules of this host as typed data, and judges those of other programs.
+//!
+//! Owns: listing, parsing and evaluating rules. Nothing in this directory changes a rule.
+//!
+//! The data plane asks only whether foreign rules exist ([`foreign`]); the kernel evaluates them.
+//! Diagnosis predicts their verdict for a packet ([`paths`]), and may answer "unknown".
+//!
+//! ```text
+//!   iptables-save ─┐              ┌─► foreign ─► fast path, or netfilter
+//!   nft --json ────┼─► Ruleset ───┤
+//!   routes ────────┘              └─► evaluate ─► paths ─► status, check-config, trace, move
+//! ```
 
-use super::ruleset::{Ruleset, Table};
-use super::{from_iptables, from_nft};
+pub mod evaluate;
+pub mod foreign;
+pub mod from_iptables;
+pub mod from_nft;
+pub mod listings;
+pub mod paths;
+pub mod ruleset;
+#[cfg(test)]
+mod tests;
+
+use self::ruleset::{Ruleset, Table};
 use crate::error::chain;
-use crate::netlink::nft::{self, FirewallError};
-use crate::netlink::nft_table::Family;
-use crate::netlink::{blackholes, iptables};
+use crate::firewall::program::FirewallError;
+use crate::firewall::write::iptables;
+use crate::netlink::blackholes;
+use crate::netlink::family::Family;
 
 /// Returns the rules; a repeated failure is in [`Ruleset::unread`]. A single one may come from a stall of the host,
 /// and would switch IPv6 forwarding on until the next boot.
@@ -28,11 +49,11 @@ async fn read_once() -> Ruleset {
 }
 
 async fn tables() -> Result<Vec<Table>, FirewallError> {
-    let mut tables = from_nft::tables(&nft::ruleset().await?);
+    let mut tables = from_nft::tables(&listings::ruleset().await?);
     for family in Family::BOTH {
         let program = iptables::program(family);
         // Without this listing, the same rules stay in the form of nft, with unknown matches.
-        let listing = iptables::save_nft(family).await.unwrap_or_default();
+        let listing = listings::save_nft(family).await.unwrap_or_default();
         for table in from_iptables::tables(program, family, &listing) {
             let is_same =
                 |known: &&mut Table| (known.family, &known.name) == (table.family, &table.name);
@@ -44,8 +65,8 @@ async fn tables() -> Result<Vec<Table>, FirewallError> {
             }
             tables.push(table);
         }
-        if iptables::has_legacy_tables(family) {
-            let listing = iptables::save_legacy(family).await?;
+        if listings::has_legacy_tables(family) {
+            let listing = listings::save_legacy(family).await?;
             tables.extend(from_iptables::tables(&format!("{program}-legacy"), family, &listing));
         }
     }

@@ -17,8 +17,9 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, NEXT_HOP};
 
 use super::nft_ports::{PortRules, ServedPort, dnat_address};
-use super::nft_table::{Chain, Family, Table, port_values, set_of};
-use super::protocol::{port_texts, protocol_name};
+use super::nft_table::{Chain, Table, port_values, set_of};
+use crate::netlink::family::Family;
+use crate::netlink::protocol::{port_texts, protocol_name};
 
 /// Name of our table; rules in other tables are never touched.
 pub const TABLE: &str = "swarmnet";
@@ -259,7 +260,7 @@ fn all_but(device: &str, names: &BTreeSet<String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::netlink::nft_table::{Fingerprint, fingerprint_of};
+    use crate::firewall::write::nft_table::{Fingerprint, fingerprint_of};
     use expect_test::expect;
 
     fn tcp(port: u16) -> ServedPort {

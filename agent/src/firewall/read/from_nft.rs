@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::ruleset::{
     Action, Hook, Match, NameField, NumberField, Rule, Table, Test, protocol_named, range_of,
 };
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 
 /// Parts of the JSON of expressions that read the outgoing interface or the destination address.
 const DESTINATION_FIELDS: [&str; 2] = [r#""key":"oif"#, r#""field":"daddr""#];

@@ -9,7 +9,7 @@
 
 use std::path::Path;
 
-use super::nft::{FirewallError, run_inside};
+use crate::firewall::program::{FirewallError, run_inside};
 
 /// Address of the engine's resolver in a listing.
 const RESOLVER: &str = "127.0.0.11/32";

@@ -1,11 +1,12 @@
-//! swarmnet's chain of accept rules in iptables, and listings of all iptables rules.
+//! swarmnet's chain of accept rules in iptables.
 //!
 //! The engine sets the policy of FORWARD to DROP, and an accept in our own table cannot undo a drop
 //! in another table. As the engine's accepts do, ours come after `DOCKER-USER` has returned. They are
 //! written by the iptables program, because it refuses to list a chain with rules written by nft.
 
-use super::nft::{FirewallError, has_engine_table, run};
-use super::nft_table::Family;
+use super::nft::has_engine_table;
+use crate::firewall::program::{FirewallError, run};
+use crate::netlink::family::Family;
 
 /// The engine's chain for the rules of the operator.
 pub const USER_CHAIN: &str = "DOCKER-USER";
@@ -87,29 +88,6 @@ pub async fn remove_accepts() -> Result<(), FirewallError> {
         change(family, &removals(&listing(family).await?)).await?;
     }
     Ok(())
-}
-
-/// True if the kernel has tables of iptables-legacy, which nft does not see, and whose changes it
-/// does not report.
-pub fn has_legacy_tables(family: Family) -> bool {
-    let names = format!("/proc/thread-self/net/{}_tables_names", family.name());
-    std::fs::read(names).is_ok_and(|names| !names.is_empty())
-}
-
-/// Returns the rules that iptables keeps in nftables.
-///
-/// # Errors
-/// `FirewallError`.
-pub async fn save_nft(family: Family) -> Result<String, FirewallError> {
-    run(family.pick("iptables-nft-save", "ip6tables-nft-save"), &[], "").await
-}
-
-/// Returns the rules of iptables-legacy.
-///
-/// # Errors
-/// `FirewallError`.
-pub async fn save_legacy(family: Family) -> Result<String, FirewallError> {
-    run(family.pick("iptables-legacy-save", "ip6tables-legacy-save"), &[], "").await
 }
 
 /// Returns the rules of the table `filter`; none if iptables cannot list them, because the engine

@@ -7,8 +7,8 @@ use swarmnet_model::Protocol;
 use super::evaluate::{End, Packet, Verdict};
 use super::ruleset::Hook::{self, Forward, Input, Postrouting, Prerouting};
 use super::ruleset::{Ruleset, Test};
-use crate::netlink::nft_ports::dnat_address;
-use crate::netlink::nft_table::Family;
+use crate::firewall::write::nft_ports::dnat_address;
+use crate::netlink::family::Family;
 
 /// Source port of a caller, from Linux's ephemeral range.
 const CALLER_PORT: u16 = 45_678;

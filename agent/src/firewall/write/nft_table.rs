@@ -7,13 +7,12 @@
 //! would meet an empty set whenever the table is replaced.
 
 use std::collections::BTreeSet;
-use std::fmt::{self, Display, Write as _};
-use std::net::IpAddr;
+use std::fmt::{Display, Write as _};
 
 use serde_json::Value;
 
-use super::diag_message::{AF_INET, AF_INET6};
-use super::protocol::port_ranges;
+use crate::netlink::family::Family;
+use crate::netlink::protocol::port_ranges;
 
 /// Length from which a range of ports is compared by its ends, which keeps the listing of the rules short.
 const LONG_RANGE_PORTS: usize = 256;
@@ -31,41 +30,7 @@ pub(super) struct Fingerprint {
     pub(super) rules: Vec<(String, String)>,
 }
 
-/// Version of IP; each has a table of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    Ipv4,
-    Ipv6,
-}
-
-impl Display for Family {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.pick("IPv4", "IPv6"))
-    }
-}
-
 impl Family {
-    pub const BOTH: [Self; 2] = [Self::Ipv4, Self::Ipv6];
-
-    pub fn of(address: IpAddr) -> Self {
-        if address.is_ipv4() { Self::Ipv4 } else { Self::Ipv6 }
-    }
-
-    /// Returns the value for this version.
-    pub fn pick<T>(self, ipv4: T, ipv6: T) -> T {
-        if self == Self::Ipv4 { ipv4 } else { ipv6 }
-    }
-
-    /// Returns the name for nft.
-    pub fn name(self) -> &'static str {
-        self.pick("ip", "ip6")
-    }
-
-    /// Returns the address family of the kernel.
-    pub(super) fn number(self) -> u8 {
-        self.pick(AF_INET, AF_INET6)
-    }
-
     /// Returns the script that removes a table, whether it exists or not.
     pub fn removal(self, table: &str) -> String {
         format!("add table {0} {table}\ndelete table {0} {table}\n", self.name())

@@ -9,7 +9,7 @@ use swarmnet_model::Protocol;
 use super::ruleset::{
     Action, Chain, Hook, Match, NameField, NumberField, Rule, Ruleset, Table, Test, fits, number_of,
 };
-use crate::netlink::nft_table::Family;
+use crate::netlink::family::Family;
 
 /// Most nested calls of chains that are followed; nftables allows 16.
 const DEPTH_MAX: usize = 32;

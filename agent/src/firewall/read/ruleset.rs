@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 
 use ipnetwork::IpNetwork;
 
-use crate::netlink::nft::ENGINE_TABLE;
-use crate::netlink::nft_table::Family;
+use crate::firewall::write::nft::ENGINE_TABLE;
+use crate::netlink::family::Family;
 
 /// Rules of a host.
 #[derive(Clone, Debug, Default)]
