@@ -499,7 +499,10 @@ fn begin_with(config: &AgentConfig, view: Arc<NodeView>) -> watch::Sender<Receiv
 /// Returns the stored state, or an empty state if unusable: the managers soon send a new one.
 fn stored<T: Default>(read: Result<T, LocalError>) -> T {
     read.unwrap_or_else(|error| {
-        warn!(error = &error as &dyn std::error::Error, "stored state ignored");
+        warn!(
+            error = &error as &dyn std::error::Error,
+            "cannot read the stored state; starting without it until a manager sends a new one"
+        );
         T::default()
     })
 }

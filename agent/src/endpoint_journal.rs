@@ -272,7 +272,12 @@ impl JournalFile {
 
 fn set_aside(path: &Path, error: &serde_json::Error) -> io::Result<EndpointJournal> {
     let aside = path.with_extension("broken");
-    tracing::warn!(path = %path.display(), %error, "the plugin journal is corrupt and was moved aside: tasks on this node lose their networks until their containers are restarted");
+    tracing::warn!(
+        path = %path.display(),
+        %error,
+        "the plugin journal is corrupt and was moved aside; tasks on this node lose their \
+         networks until their containers are restarted"
+    );
     std::fs::rename(path, aside)?;
     Ok(EndpointJournal::default())
 }

@@ -60,7 +60,11 @@ async fn run(
                     RelayShare::TaskStreams => (&mut streams, TASK_STREAMS_PER_NODE_MAX + COMMANDS_QUEUED_MAX),
                 };
                 if open.len() >= bound {
-                    warn!(bound, "too many connections of managers");
+                    warn!(
+                        bound,
+                        "too many connections of managers; the new request for this node is not \
+                         answered"
+                    );
                     continue;
                 }
                 let parts = Arc::clone(&parts);

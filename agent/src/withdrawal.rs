@@ -64,7 +64,11 @@ impl Withdrawal {
     async fn withdraw_tasks(&self, part: StoppingPart) {
         self.announced.send_modify(|announced| *announced = (*announced).max(Some(part)));
         if let Err(error) = fs::write(self.marker(), "") {
-            tracing::warn!(%error, "writing the marker of a shutdown");
+            tracing::warn!(
+                %error,
+                "cannot store the marker of a shutdown; if the daemon restarts now, this node's \
+                 tasks may get new connections again"
+            );
         }
         self.node.wiring.floating().report_stopping(true);
         self.await_other_nodes().await;
@@ -77,7 +81,10 @@ impl Withdrawal {
         match timeout(MANAGERS_TIMEOUT, self.managers.ask(MANAGERS_TIMEOUT, request)).await {
             Ok(Ok(_)) => sleep(LINGER).await,
             Ok(Err(_)) | Err(_) => {
-                tracing::warn!("no manager has confirmed that this node's tasks are withdrawn")
+                tracing::warn!(
+                    "no manager has confirmed that this node's tasks are withdrawn; they may get \
+                     new connections while they stop"
+                )
             }
         }
     }

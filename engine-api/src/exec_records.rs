@@ -144,7 +144,11 @@ impl Drop for OpenExec {
 
 fn report(removal: io::Result<()>) {
     if let Err(error) = removal {
-        tracing::warn!(%error, "cannot remove the record of an exec");
+        tracing::warn!(
+            %error,
+            "cannot remove the record of an exec; inspecting this exec will fail as if its stream \
+             had been cut"
+        );
     }
 }
 

@@ -108,7 +108,7 @@ async fn next(
         match accepted {
             (Ok((stream, _)), permit) => return Some((stream, permit)),
             (Err(error), _) => {
-                tracing::warn!(%error, "cannot accept an API connection");
+                tracing::warn!(%error, "cannot accept an API connection; trying again shortly");
                 sleep(ACCEPT_RETRY).await;
             }
         }

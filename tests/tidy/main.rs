@@ -4,6 +4,7 @@
 
 mod circles;
 mod differences;
+mod log_messages;
 mod machines;
 mod manual;
 mod packages;

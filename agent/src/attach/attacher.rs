@@ -136,7 +136,11 @@ impl NetworkAttacher {
         if !request.networks.is_empty()
             && let Err(left) = self.detach(&request.id, Some(given)).await
         {
-            tracing::warn!(attachment.id = %request.id, error = %left, "failed to release an attachment");
+            tracing::warn!(
+                attachment.id = %request.id,
+                error = %left,
+                "cannot release an attachment; its addresses stay reserved until its lease ends"
+            );
         }
         error
     }

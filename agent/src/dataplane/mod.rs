@@ -183,7 +183,11 @@ impl Wiring for DataPlane {
         let _turn = self.inner.admissions.acquire().await;
         if let Err(error) = listener::admit(&maps, task, (id, gateway)).await {
             let error = chain(&error);
-            tracing::warn!(error, task.id = %task.id, "the task sees IPv6 clients by their aliases");
+            tracing::warn!(
+                error,
+                task.id = %task.id,
+                "cannot prepare a task for IPv6 clients; it sees them by their IPv4 aliases"
+            );
         }
     }
 
@@ -192,10 +196,19 @@ impl Wiring for DataPlane {
         if let Some((maps, address)) = self.maps().zip(gateway)
             && let Err(error) = maps.delete::<Listeners6>(&Be32::new(address))
         {
-            tracing::warn!(%error, task.id = %task, "removing the task from the IPv6 listeners");
+            tracing::warn!(
+                %error,
+                task.id = %task,
+                "cannot remove a task from the IPv6 listeners; the entry stays until another task \
+                 replaces it"
+            );
         }
         if let Err(error) = self.inner.journal.update(|journal| journal.release(task)) {
-            tracing::warn!(%error, task.id = %task, "writing the plugin journal");
+            tracing::warn!(
+                %error,
+                task.id = %task,
+                "cannot release a task in the plugin journal; its gateway address stays reserved"
+            );
         }
     }
 
@@ -349,6 +362,9 @@ impl DataPlane {
 /// Logs a failed removal of files; a left-over file does no harm.
 fn note(removed: std::io::Result<()>) {
     if let Err(error) = removed {
-        tracing::warn!(%error, "removing a file of a container that is gone");
+        tracing::warn!(
+            %error,
+            "cannot remove the /etc files of a container that is gone; they stay on disk"
+        );
     }
 }

@@ -211,7 +211,10 @@ impl DataPlane {
 async fn resolver_namespace(sockets: &dns::Sockets) -> Result<Arc<Namespace>, DataPlaneError> {
     let namespace = Namespace::of(sockets).map_err(DataPlaneError::Resolver)?;
     if let Err(error) = renew_route(&namespace).await {
-        tracing::warn!(%error, "route of the resolver not written");
+        tracing::warn!(
+            %error,
+            "cannot renew the resolver's route to tasks; some tasks may get no DNS answers"
+        );
     }
     Ok(Arc::new(namespace))
 }

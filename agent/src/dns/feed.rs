@@ -50,7 +50,10 @@ pub async fn run(
             let (names, journal) = (Arc::clone(&table), Arc::clone(&journal));
             let build = move || names.view_changed(&view, || journal.read());
             if !is_done && tokio::task::spawn_blocking(build).await.is_err() {
-                tracing::error!("building the names was interrupted");
+                tracing::error!(
+                    "building the DNS names was interrupted; answers may be outdated until the \
+                     next view"
+                );
                 continue;
             }
             if is_in_swarm {

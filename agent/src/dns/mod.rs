@@ -89,7 +89,10 @@ pub async fn serve(
             stop.cancelled().await;
             resolver.stop().await;
         }
-        Err(error) => tracing::error!(%error, "tasks cannot resolve names"),
+        Err(error) => tracing::error!(
+            %error,
+            "cannot start the resolver; tasks cannot resolve names until the daemon restarts"
+        ),
     }
 }
 
@@ -137,7 +140,9 @@ impl Resolver {
         self.server.tasks.wait().await;
         let thread = self.thread;
         if tokio::task::spawn_blocking(|| thread.join()).await.is_err() {
-            tracing::warn!("the thread that answers names has died");
+            tracing::warn!(
+                "cannot wait for the thread that answers DNS queries; stopping without it"
+            );
         }
     }
 

@@ -58,7 +58,7 @@ impl UdpLoop {
             }
             if let Err(error) = self.receive(&mut heads, &mut queries, &mut received) {
                 if !matches!(error, Errno::EAGAIN | Errno::EINTR) {
-                    tracing::warn!(%error, "receiving queries");
+                    tracing::warn!(%error, "cannot receive DNS queries; trying again shortly");
                     std::thread::sleep(ERROR_REST);
                 }
                 continue;

@@ -184,7 +184,11 @@ impl DockerEngine {
             Ok(plugins) => plugins,
             Err(failure) => {
                 if let Cause::Unreadable(error) = failure.cause {
-                    tracing::warn!(%error, "the engine's list of plugins cannot be read");
+                    tracing::warn!(
+                        %error,
+                        "cannot read the engine's list of plugins; this node reports no managed \
+                         plugins"
+                    );
                 }
                 Vec::new()
             }

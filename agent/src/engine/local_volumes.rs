@@ -56,7 +56,7 @@ pub(super) async fn list(data_folder: &str, before: &NodeVolumes) -> NodeVolumes
         tracing::warn!(
             data_folder,
             reason,
-            "volumes not listed: every named volume counts as local on this node"
+            "cannot list all volumes; every named volume counts as local on this node"
         );
     }
     volumes

@@ -112,7 +112,11 @@ impl Watcher {
 
     fn report_absence(&self, error: &EngineError) {
         if self.facts.send_replace(None).is_some() {
-            warn!(%error, "the Docker Engine is unavailable");
+            warn!(
+                %error,
+                "the Docker Engine is unavailable; tasks cannot start or stop on this node until \
+                 it responds"
+            );
         }
     }
 

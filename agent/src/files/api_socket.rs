@@ -78,7 +78,12 @@ impl ApiSockets {
         {
             let task = TaskId::from_text(entry.file_name().to_string_lossy());
             if let Err(error) = self.serve(files, &task) {
-                tracing::error!(%task, %error, "the API socket of a task is unavailable until the task is replaced");
+                tracing::error!(
+                    %task,
+                    %error,
+                    "cannot serve the API socket of a task; it is unavailable until the task is \
+                     replaced"
+                );
             }
         }
     }

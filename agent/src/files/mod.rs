@@ -229,7 +229,10 @@ fn remove_others(directory: &Path, tasks: &BTreeSet<&TaskId>) -> io::Result<()> 
 /// Logs a failed removal; the next sweep tries again.
 fn report(removed: io::Result<()>) {
     if let Err(error) = removed {
-        tracing::warn!(%error, "failed to remove a task's secrets and configs");
+        tracing::warn!(
+            %error,
+            "cannot remove a task's secrets and configs; the next cleanup tries again"
+        );
     }
 }
 

@@ -80,7 +80,10 @@ impl FloatingAddresses {
         if self.report.send_replace(report).failure != failure
             && let Some(error) = failure
         {
-            tracing::warn!(error, "floating addresses failed, retrying");
+            tracing::warn!(
+                error,
+                "cannot manage the floating addresses of this node; trying again"
+            );
         }
     }
 

@@ -31,7 +31,11 @@ impl HookRun {
         run.spawn(async move {
             attempt(&program, address, TIMEOUT).await.map_err(|error| {
                 // The hook's output may have a token of the cloud.
-                tracing::warn!(%address, "the floating-hook failed; for details, run swarmnet status on a manager");
+                tracing::warn!(
+                    %address,
+                    "the floating-hook failed; clients may not reach the address until a retry \
+                     succeeds (for details, run swarmnet status on a manager)"
+                );
                 format!("{}: {error}", program.display())
             })
         });

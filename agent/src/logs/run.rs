@@ -37,13 +37,19 @@ async fn run(parts: LogParts, mut commands: mpsc::Receiver<LogCommand>, stop: Ca
             Some(ended) = sending.join_next() => match ended {
                 Ok(ended) => drop(under_way.remove(&ended)),
                 Err(error) => {
-                    tracing::error!(%error, "failed to send logs");
+                    tracing::error!(
+                        %error,
+                        "sending logs was interrupted; the reader misses lines from this node"
+                    );
                     under_way.clear();
                 }
             },
             Some(command) = commands.recv() => {
                 if under_way.len() >= LOG_STREAMS_PER_NODE_MAX {
-                    warn!(bound = LOG_STREAMS_PER_NODE_MAX, "too many log readers");
+                    warn!(
+                        bound = LOG_STREAMS_PER_NODE_MAX,
+                        "too many log readers; the new reader gets no lines from this node"
+                    );
                     continue;
                 }
                 // A user gets the existing lines first, then follows: the second request may arrive

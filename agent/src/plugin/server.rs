@@ -56,7 +56,11 @@ pub async fn run<D: Driver>(listener: UnixListener, driver: Arc<D>, stop: Cancel
                 connections.spawn(serve(stream, Arc::clone(&driver)));
             }
             Some(Err(error)) => {
-                tracing::warn!(%error, "accepting a plugin connection failed");
+                tracing::warn!(
+                    %error,
+                    "cannot accept the engine's connection to the network plugin; trying again \
+                     shortly"
+                );
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -87,7 +91,11 @@ async fn answer<D: Driver>(
         driver.call(&path, &body).await
     };
     let answer = bounded(call).await.unwrap_or_else(|error| {
-        tracing::warn!(call = %path, %error, "a plugin call failed");
+        tracing::warn!(
+            call = %path,
+            %error,
+            "a call to the network plugin failed; the engine receives the error"
+        );
         let key = if path.starts_with("/IpamDriver.") { "Error" } else { "Err" };
         json!({ key: error.to_string() })
     });

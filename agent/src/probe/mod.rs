@@ -63,8 +63,13 @@ pub struct ProbeInputs {
 
 /// Returns a function that probes a node, and says whether it is silent. A node that cannot be probed is not.
 pub(crate) fn of_silence(maps: Option<watch::Receiver<Option<Maps>>>) -> impl Fn(IpAddr) -> bool {
-    let injector = Injector::open()
-        .inspect_err(|error| tracing::warn!(%error, "other nodes cannot be probed"));
+    let injector = Injector::open().inspect_err(|error| {
+        tracing::warn!(
+            %error,
+            "cannot probe other nodes; this manager notices a lost node only by its missing \
+             heartbeats"
+        )
+    });
     move |addr| match (&injector, maps.as_ref().and_then(|maps| maps.borrow().clone())) {
         (Ok(injector), Some(maps)) => injector.probe(&maps, addr).unwrap_or(false),
         _ => false,

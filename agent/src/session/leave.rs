@@ -19,6 +19,10 @@ pub(crate) async fn notify(managers: &KnownManagers) {
     };
     match managers.ask(BOUND, leave).await {
         Ok(()) => info!("notified the managers that this node is leaving"),
-        Err(status) => warn!(%status, "no manager confirmed that this node is leaving"),
+        Err(status) => warn!(
+            %status,
+            "no manager confirmed that this node is leaving; the managers will notice its missing \
+             heartbeats"
+        ),
     }
 }

@@ -139,7 +139,10 @@ impl Sessions {
     async fn await_facts(&mut self) {
         let known = self.parts.facts.wait_for(Option::is_some);
         if timeout(FIRST_FACTS_WAIT, known).await.is_err() {
-            warn!("joining the managers without a response from the Docker Engine");
+            warn!(
+                "the Docker Engine has not responded yet; connecting to the managers without its \
+                 description of this node"
+            );
         }
     }
 

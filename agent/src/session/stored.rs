@@ -204,9 +204,17 @@ pub async fn keep_written(
         match written.await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                warn!(error = &error as &dyn std::error::Error, "failed to write the local state");
+                warn!(
+                    error = &error as &dyn std::error::Error,
+                    "cannot store the view and the task statuses; a restarted daemon may begin \
+                     with an older state"
+                );
             }
-            Err(error) => warn!(%error, "writing the local state was interrupted"),
+            Err(error) => warn!(
+                %error,
+                "storing the view and the task statuses was interrupted; a restarted daemon may \
+                 begin with an older state"
+            ),
         }
         if last {
             return;

@@ -278,7 +278,11 @@ impl ImageCleanup {
                 debug!(image = image.reference, %error, "image kept: it is in use");
             }
             Err(error) => {
-                warn!(image = image.reference, %error, "failed to remove an unused image")
+                warn!(
+                    image = image.reference,
+                    %error,
+                    "cannot remove an unused image; a later cleanup tries again"
+                )
             }
         }
     }

@@ -61,7 +61,11 @@ impl ImageRecord {
             replace_content_synced(&file, &serde_json::to_vec(&stored)?, 0o600)
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            warn!(%error, "failed to write the list of pulled images");
+            warn!(
+                %error,
+                "cannot store the list of pulled images; after a restart, the cleanup may miss \
+                 some of them"
+            );
         }
     }
 }

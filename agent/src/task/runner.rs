@@ -320,7 +320,7 @@ impl Runner {
             JobResult::Collected(result) => {
                 self.collecting = false;
                 if let Err(error) = result {
-                    warn!(%error, "failed to remove engine networks");
+                    warn!(%error, "cannot remove unused engine networks; trying again later");
                     self.safety.note_event();
                 }
             }

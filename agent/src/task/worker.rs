@@ -338,7 +338,7 @@ impl Worker {
                 }
             }
             Action::StopUnhealthy { container } => {
-                warn!(task.id = %job.task_id, "container is unhealthy");
+                warn!(task.id = %job.task_id, "a container is unhealthy; stopping its task");
                 job.memory.unhealthy = true;
                 self.stop(job, &container).await?;
             }
@@ -422,7 +422,11 @@ impl Worker {
         debug!(task.id = %job.task_id, error = text, "retrying task");
         let hindered = step::hindered(&self.status(job), self.clock.now(), text);
         if let Some(status) = hindered.filter(|_| !job.goal.is_end()) {
-            warn!(task.id = %job.task_id, error = text, "task is waiting");
+            warn!(
+                task.id = %job.task_id,
+                error = text,
+                "a task cannot proceed; it keeps its state while this node tries again"
+            );
             self.reporter.put(&job.task_id, status);
         }
     }

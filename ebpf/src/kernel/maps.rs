@@ -80,7 +80,7 @@ impl KernelMaps {
                     table = id.name(),
                     entries,
                     ?error,
-                    "kernel table cannot grow; free memory on this node"
+                    "kernel table cannot grow; it may fill up unless you free memory on this node"
                 )
             }
         }

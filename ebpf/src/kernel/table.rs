@@ -144,7 +144,8 @@ impl Table {
                 tracing::warn!(
                     table = self.id.name(),
                     lost,
-                    "kernel table grows without some entries; free memory on this node"
+                    "cannot copy some entries into a growing kernel table; they are lost, so free \
+                     memory on this node"
                 );
             }
             // This waits for the programs that have missed an entry in the large map.

@@ -168,7 +168,11 @@ async fn ask(app: &App, request: AttachRequest) -> Result<AttachedNetworks, ApiE
 async fn release_attachment(app: &App, id: &TaskId, network: Option<&NetworkId>) {
     let given_back = timeout(CALL_TIMEOUT, app.control.detach(id, network)).await;
     if !matches!(given_back, Ok(Ok(()))) {
-        tracing::warn!(attachment.id = %id, "failed to release an attachment immediately");
+        tracing::warn!(
+            attachment.id = %id,
+            "cannot release an attachment immediately; the agent releases it when it finds the \
+             container gone"
+        );
     }
 }
 

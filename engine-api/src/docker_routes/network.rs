@@ -141,7 +141,13 @@ async fn create_for_swarm(
             of_nodes.extend(encryption::warning(&x.app).await);
         }
         // The docker CLI does not show these warnings.
-        of_nodes.iter().for_each(|text| tracing::warn!(network = name, "{text}"));
+        for text in &of_nodes {
+            tracing::warn!(
+                network = name,
+                warning = %text,
+                "a new network does not fully work on some nodes; it is created anyway"
+            );
+        }
         warnings.extend(of_nodes);
     }
     reply::created(&json!({"Id": id, "Warning": warnings.join("; ")}))
@@ -237,7 +243,10 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
         // `docker system prune` ends at the first error, and a full disk leaves a swarm without a leader.
         match prune_swarm(&x.app, &filters).await {
             Ok(pruned) => names.extend(pruned),
-            Err(error) => tracing::warn!(error = error.message(), "failed to prune swarm networks"),
+            Err(error) => tracing::warn!(
+                error = error.message(),
+                "cannot prune swarm networks; the response lists only the pruned local networks"
+            ),
         }
     }
     reply::ok(&json!({"NetworksDeleted": (!names.is_empty()).then_some(names)}))

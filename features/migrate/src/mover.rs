@@ -179,7 +179,10 @@ impl Mover {
         let text = format!("{error:#}");
         let noted = self.folder.note(|progress| {
             if progress.error.replace(text.clone()).as_ref() != Some(&text) {
-                tracing::warn!(error = text, "the move from Docker Swarm is waiting");
+                tracing::warn!(
+                    error = text,
+                    "the move from Docker Swarm is waiting after an error; trying again"
+                );
             }
         });
         if let Err(error) = noted {
@@ -189,7 +192,10 @@ impl Mover {
 
     /// Undoes a move that cannot go on; the node stays ready.
     fn give_up(&self, error: &anyhow::Error) -> anyhow::Result<()> {
-        tracing::error!(error = format!("{error:#}"), "the move from Docker Swarm is undone");
+        tracing::error!(
+            error = format!("{error:#}"),
+            "the move from Docker Swarm cannot continue; it is undone on this node"
+        );
         // The draft may have filled the disk.
         self.config.files.empty_draft(&self.folder.staged())?;
         self.config.files.empty_draft(&self.folder.copy())?;
@@ -380,7 +386,8 @@ impl Mover {
             {
                 tracing::warn!(
                     error = format!("{error:#}"),
-                    "the copy of Docker's log lacks its last entries"
+                    "cannot update the copy of Docker's log; the move continues, and the copy \
+                     lacks the last entries"
                 );
             }
         }

@@ -65,7 +65,10 @@ impl Restart<'_> {
             })
             .await?
         {
-            tracing::warn!("Docker Swarm has not replaced all tasks; check where they start");
+            tracing::warn!(
+                "Docker Swarm has not replaced all tasks in time; the remaining ones may start on \
+                 any node, so check where they start"
+            );
         }
         sleep(SETTLING_TIME).await;
         if !has_left {
@@ -175,7 +178,8 @@ impl Restart<'_> {
                     service = name,
                     count,
                     wanted,
-                    "no more replicas can start on the nodes with their data: scale the service yourself"
+                    "no more replicas can start on the nodes with their data; the service has \
+                     fewer replicas until you scale it yourself"
                 );
                 break;
             }

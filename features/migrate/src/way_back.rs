@@ -136,7 +136,12 @@ impl Mover {
                 .bound_to_swarmnet()
                 .map(|name| format!("the container {name} must be recreated")),
         );
-        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        for warning in &warnings {
+            tracing::warn!(
+                %warning,
+                "cannot fully restore a standalone container; the move back continues without it"
+            );
+        }
         self.folder.note(|progress| progress.has_restored_standalone = true)
     }
 }

@@ -158,7 +158,7 @@ impl CaService {
             .and_then(|token| token::role_of(&cluster.join_tokens, token.as_secret().expose()));
         role.ok_or_else(|| {
             failed_joins.count(source, now);
-            tracing::warn!(%source, "join attempt with an invalid token");
+            tracing::warn!(%source, "join attempt with an invalid token; the node is refused");
             Status::invalid_argument(WRONG_TOKEN)
         })
     }
@@ -325,7 +325,7 @@ fn not_issued(error: &IssueError) -> Status {
         | IssueError::Names
         | IssueError::NotBelieved(_) => {
             let source = std::error::Error::source(error).map(ToString::to_string);
-            tracing::error!(%error, source, "no certificate could be issued");
+            tracing::error!(%error, source, "cannot issue a certificate; the node's request fails");
             Status::internal(error.to_string())
         }
     }

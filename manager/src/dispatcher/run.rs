@@ -317,7 +317,10 @@ impl Dispatcher {
 
     /// Restarts all waits for nodes: while this manager stood still, no heartbeat could arrive.
     fn restart_waits(&mut self, now: Instant) {
-        tracing::warn!(late = ?now.saturating_duration_since(self.due), "this manager was stalled");
+        tracing::warn!(
+            late = ?now.saturating_duration_since(self.due),
+            "this manager was stalled; all nodes get more time for their heartbeats"
+        );
         let period = self.period();
         for connected in self.connected.values_mut() {
             connected.session.note_message(now);
@@ -352,7 +355,11 @@ impl Dispatcher {
                 self.absences.begin(node_id.clone(), now, SessionState::Away);
             }
             if known && session.deadline <= now {
-                tracing::warn!(node.id = %node_id, "no heartbeat, session ended");
+                tracing::warn!(
+                    node.id = %node_id,
+                    "no heartbeat from a node; its session is ended, and it will count as down \
+                     unless it reconnects"
+                );
                 self.absences.begin(
                     node_id.clone(),
                     now - session.silence(now),
@@ -378,7 +385,7 @@ impl Dispatcher {
         let store = self.store.clone();
         self.writes.spawn(async move {
             if let Err(error) = store.propose(changes).await {
-                tracing::warn!(%error, "failed to write node statuses, retrying on the next pass");
+                tracing::warn!(%error, "cannot write node statuses; the next pass tries again");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         });
@@ -417,7 +424,11 @@ impl Dispatcher {
             if connected.note_backlog(now) {
                 let is_stuck = connected.is_stuck(now);
                 if is_stuck {
-                    tracing::warn!(node.id = %node_id, "session ended, it cannot keep up");
+                    tracing::warn!(
+                        node.id = %node_id,
+                        "a node does not read its updates in time; its session is ended, and it \
+                         has to reconnect"
+                    );
                 }
                 return !is_stuck && !connected.stream.is_closed();
             }

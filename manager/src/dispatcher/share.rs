@@ -68,7 +68,10 @@ impl Proposer for ThrottledProposer {
         bytes: usize,
     ) -> Result<Version, ProposeError> {
         self.shares.await_turn(&self.node, bytes).await.inspect_err(|_| {
-            tracing::warn!(node.id = %self.node, "write refused: a node exceeded its rate limit for the Raft log");
+            tracing::warn!(
+                node.id = %self.node,
+                "a node exceeded its rate limit for the Raft log; its write is refused"
+            );
         })?;
         self.inner.propose(transaction, bytes).await
     }

@@ -111,7 +111,10 @@ pub async fn run(
             () = group.await_end_of_leadership(term) => tracing::info!(term, "no longer the leader"),
             Some(ended) = running.join_next() => match ended {
                 Ok(task) => tracing::info!(task, "a leader task exited: restarting all of them"),
-                Err(error) => tracing::error!(%error, "a leader task failed: restarting all of them"),
+                Err(error) => tracing::error!(
+                    %error,
+                    "a leader task failed; restarting all of them"
+                ),
             },
         }
         lead.cancel();
@@ -235,7 +238,11 @@ impl Pacing {
 
     fn warn(&mut self, name: &str, what: &str) {
         if !self.warned {
-            tracing::warn!(task = name, what, "loop does not converge");
+            tracing::warn!(
+                task = name,
+                what,
+                "a control loop does not converge; it continues with longer pauses"
+            );
             self.warned = true;
         }
     }
@@ -267,7 +274,10 @@ async fn propose(
             }
             // A later pass could not write this change either; the rest must not wait.
             Err(error @ ProposeError::TooLarge { .. }) => {
-                tracing::warn!(%error, "failed to write a change");
+                tracing::warn!(
+                    %error,
+                    "a change is too large for the Raft log; writing the other changes without it"
+                );
                 failed = true;
             }
             Err(error @ ProposeError::Refused(_)) if singles => {
@@ -279,7 +289,10 @@ async fn propose(
                 return PassResult::Ended;
             }
             Err(error @ (ProposeError::TimedOut | ProposeError::OverShare)) => {
-                tracing::warn!(%error, "failed to write changes");
+                tracing::warn!(
+                    %error,
+                    "cannot write changes to the Raft log; the next pass plans them again"
+                );
                 return PassResult::Failed;
             }
         }

@@ -33,7 +33,10 @@ impl ActivityFile {
         let Ok(sealed) = fs::read(&self.path) else { return T::default() };
         let text = seal::open(&self.key, NAME.as_bytes(), &sealed).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_else(|_| {
-            tracing::warn!(path = %self.path.display(), "cannot read the history: starting a new one");
+            tracing::warn!(
+                path = %self.path.display(),
+                "cannot read the history; starting a new one"
+            );
             T::default()
         })
     }
@@ -45,7 +48,10 @@ impl ActivityFile {
             write_file(&path, &seal::seal(&[], &key, NAME.as_bytes(), &[&text]))
         };
         if let Ok(Err(error)) = spawn_blocking(write).await {
-            tracing::warn!(%error, "failed to write the history");
+            tracing::warn!(
+                %error,
+                "cannot write the history; recent events may be missing after a restart"
+            );
         }
     }
 }

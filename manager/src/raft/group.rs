@@ -416,7 +416,7 @@ impl RaftGroup {
 
     async fn shut_down(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "Raft did not stop cleanly");
+            tracing::warn!(%error, "Raft did not stop cleanly; the manager stops anyway");
         }
     }
 
@@ -480,7 +480,10 @@ impl RaftGroup {
         if let Some(closed) = closed
             && timeout(CLOSE_TIMEOUT, closed).await.is_err()
         {
-            tracing::warn!("the Raft log is still open");
+            tracing::warn!(
+                "the Raft log was not closed in time; the manager may be unable to start again \
+                 until it is"
+            );
         }
     }
 }

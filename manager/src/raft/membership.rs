@@ -200,8 +200,15 @@ async fn take(raft: &Raft, store: &Store, step: Step) {
     };
     match timeout(CHANGE_TIMEOUT, raft.change_membership(change, false)).await {
         Ok(Ok(_)) => tracing::info!(action = ?step, "manager membership changed"),
-        Ok(Err(error)) => tracing::warn!(action = ?step, %error, "membership not changed yet"),
-        Err(_) => tracing::warn!(action = ?step, "membership not changed yet: no quorum in time"),
+        Ok(Err(error)) => tracing::warn!(
+            action = ?step,
+            %error,
+            "cannot change the Raft membership; trying again"
+        ),
+        Err(_) => tracing::warn!(
+            action = ?step,
+            "no quorum has confirmed a change of the Raft membership in time; trying again"
+        ),
     }
 }
 
@@ -210,7 +217,11 @@ async fn release(store: &Store, node: NodeId) {
     match store.propose(vec![change]).await {
         Ok(_) => tracing::info!(node.id = %node, "manager has left Raft"),
         Err(error) => {
-            tracing::warn!(node.id = %node, %error, "node not yet notified of its demotion")
+            tracing::warn!(
+                node.id = %node,
+                %error,
+                "cannot record that a demoted manager has left Raft; trying again"
+            )
         }
     }
 }

@@ -176,7 +176,12 @@ impl PeerClient {
                 }
                 if self.contact.note_failure(self.target) {
                     let reason = status.message();
-                    tracing::warn!(addr = self.addr, reason, "another manager does not respond");
+                    tracing::warn!(
+                        addr = self.addr,
+                        reason,
+                        "another manager does not respond; it does not count for the quorum until \
+                         it responds again"
+                    );
                 }
                 return Err(unreachable_peer(&status));
             }

@@ -113,7 +113,8 @@ impl RaftReceiver {
         if !self.has_met_newer.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 %error,
-                "the leader runs a newer swarmnet: this manager cannot participate in the swarm until you upgrade it",
+                "the leader runs a newer swarmnet; this manager cannot participate in the swarm \
+                 until you upgrade it"
             );
         }
         Status::invalid_argument(format!("an older swarmnet runs there: {error}"))
@@ -155,7 +156,8 @@ impl RaftReceiver {
         if self.persists(id) && !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 raft.id = id,
-                "another manager wrongly claims to be part of this swarm: run `docker swarm leave --force` there",
+                "another manager wrongly claims to be part of this swarm; its messages are \
+                 refused, so run `docker swarm leave --force` there"
             );
         }
         Err(Status::failed_precondition(format!("manager {id} is no longer a Raft member")))
@@ -265,7 +267,11 @@ impl raft_server::Raft for RaftService {
                 SnapshotError::Undecodable(error) => receiver.refuse_newer(error),
                 SnapshotError::Io { .. } | SnapshotError::Damaged(_) | SnapshotError::Stopped => {
                     let cause = error.source().map(ToString::to_string);
-                    tracing::error!(%error, cause, "snapshot rejected: the leader will resend it");
+                    tracing::error!(
+                        %error,
+                        cause,
+                        "cannot install a snapshot; the leader will resend it"
+                    );
                     Status::internal(error.to_string())
                 }
             }),

@@ -163,7 +163,10 @@ impl Acceptor {
                         handshakes.spawn(self.clone().admit(stream, addr, slot));
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "control port cannot accept");
+                        tracing::warn!(
+                            %error,
+                            "cannot accept a connection on the control port; trying again shortly"
+                        );
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },
@@ -206,7 +209,11 @@ impl Acceptor {
         let identity = match shown.map(|der| PeerIdentity::from_certificate(der)).transpose() {
             Ok(identity) => identity,
             Err(error) => {
-                tracing::warn!(%addr, %error, "certificate does not identify a node");
+                tracing::warn!(
+                    %addr,
+                    %error,
+                    "a peer's certificate does not identify a node; closing the connection"
+                );
                 return None;
             }
         };

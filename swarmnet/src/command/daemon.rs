@@ -53,7 +53,9 @@ fn run_whole(args: &DaemonArgs) -> anyhow::Result<()> {
     let _log = telemetry::start(&config.log, config.log_format)?;
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for (name, option) in config::misspelt(variables) {
-        tracing::warn!("the variable {name} is not an option, did you mean `{option}`?");
+        tracing::warn!(
+            "the variable {name} is not an option; it is ignored (did you mean `{option}`?)"
+        );
     }
     // A core file would contain keys and the secrets of this node's tasks.
     nix::sys::prctl::set_dumpable(false)?;

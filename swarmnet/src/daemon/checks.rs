@@ -31,7 +31,10 @@ pub(crate) fn new(
     if let Some(alert) =
         config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, ""))
     {
-        tracing::warn!(problem = alert.what, "checking the options");
+        tracing::warn!(
+            problem = alert.what,
+            "the floating-hook cannot run; this node cannot take over a floating address"
+        );
     }
     let config = Arc::new(config.clone());
     Arc::new(move |host| {

@@ -271,7 +271,7 @@ impl ControlPlane for NodeControl {
         let health = self.checked_health().await;
         metrics::render(node.as_ref(), &load.unwrap_or_default(), manager.as_ref(), health.as_ref())
             .unwrap_or_else(|error| {
-                tracing::error!(%error, "no metrics");
+                tracing::error!(%error, "cannot render the metrics; the response is empty");
                 String::new()
             })
     }

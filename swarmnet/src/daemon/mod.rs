@@ -103,7 +103,11 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
                 tasks.spawn(until(stop, serving));
             }
             // A daemon without metrics is still useful.
-            Err(error) => tracing::error!(%addr, %error, "no metrics: metrics-addr cannot be used"),
+            Err(error) => tracing::error!(
+                %addr,
+                %error,
+                "metrics-addr cannot be used; the daemon runs without metrics"
+            ),
         }
     }
     if let Some(addr) = config.page_addr {
@@ -125,7 +129,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     stop.cancel();
     let ended = async { while tasks.join_next().await.is_some() {} };
     if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
-        tracing::warn!("shutdown timed out");
+        tracing::warn!("some parts of the daemon did not stop in time; exiting without them");
     }
     plane.shutdown().await;
     Ok(())
@@ -176,7 +180,10 @@ async fn watch_engine(socket: PathBuf, stop: CancellationToken) {
                 (engine::EngineState::Ready { version, .. }, _) => {
                     tracing::info!(%version, "the Docker Engine is available");
                 }
-                (_, Some(complaint)) => tracing::warn!("{complaint}"),
+                (_, Some(complaint)) => tracing::warn!(
+                    %complaint,
+                    "cannot use the Docker Engine; waiting until it is ready"
+                ),
                 (_, None) => {}
             }
             known = Some(state);

@@ -153,7 +153,10 @@ impl DockerSocket {
         }
         let settled = self.chosen().map_err(Into::into).and_then(|holder| self.settle(holder));
         if let Err(error) = settled {
-            tracing::warn!("the Docker Engine's socket: {error:#}");
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "cannot set up the Docker Engine's socket as configured; trying again"
+            );
         }
     }
 
@@ -175,7 +178,10 @@ impl DockerSocket {
             });
             let text = result.err().map(|error| format!("{error:#}")).unwrap_or_default();
             if text != mem::replace(&mut complaint, text.clone()) && !text.is_empty() {
-                tracing::warn!("the Docker Engine's socket: {text}");
+                tracing::warn!(
+                    error = text,
+                    "cannot keep the Docker Engine's socket as configured; trying again"
+                );
             }
             let is_settled = due.is_empty() && complaint.is_empty();
             let pause = async {
@@ -191,7 +197,11 @@ impl DockerSocket {
         if at_end == AtEnd::Ends
             && let Err(error) = self.settle(SocketHolder::Engine)
         {
-            tracing::warn!("the Docker Engine's socket: {error:#}");
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "cannot return the socket to the Docker Engine; the docker CLI may not reach the \
+                 engine while this daemon is stopped"
+            );
         }
     }
 

@@ -160,7 +160,11 @@ impl NodeFile {
             return;
         }
         if let Err(error) = self.change(state_dir, |file| file.place.clone_from(&now)) {
-            tracing::warn!(%error, "failed to store this host's additional addresses");
+            tracing::warn!(
+                %error,
+                "cannot store this host's additional addresses; a later change of its address may \
+                 not be recognized"
+            );
         }
     }
 
@@ -170,7 +174,10 @@ impl NodeFile {
         tracing::info!(addr = ?moved.own_addr(), "this host's address changed: updating the node");
         *self = moved;
         if let Err(error) = self.save(state_dir) {
-            tracing::warn!(%error, "failed to store the new address: it will be detected again at the next start");
+            tracing::warn!(
+                %error,
+                "cannot store the new address; it will be detected again at the next start"
+            );
         }
     }
 

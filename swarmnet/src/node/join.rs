@@ -125,7 +125,7 @@ impl JoinPlan {
                 Ok(joined) => return Ok(joined),
                 Err(JoinFailure::Final(error)) => return Err(error),
                 Err(JoinFailure::Passing(reason)) => {
-                    tracing::warn!(%reason, "cannot join yet, retrying");
+                    tracing::warn!(%reason, "cannot join yet; trying again");
                 }
             }
             tokio::time::sleep(pause).await;

@@ -43,7 +43,10 @@ pub(crate) async fn keep_locked(
                 Ok(()) => set = wanted,
                 Err(error) => {
                     let error = format!("{error:#}");
-                    tracing::error!(%error, "the keys on disk do not match the autolock setting yet");
+                    tracing::error!(
+                        %error,
+                        "cannot apply the autolock setting to the keys on disk; trying again"
+                    );
                     retry = true;
                 }
             }

@@ -48,7 +48,11 @@ impl ManagerRole {
         let mut serving = JoinSet::new();
         serving.spawn(async move {
             if let Err(error) = served.await {
-                tracing::error!(%error, "the control port has failed");
+                tracing::error!(
+                    %error,
+                    "the control port has failed; other nodes cannot reach this manager until it \
+                     restarts"
+                );
             }
         });
         serving.spawn(calls::run(Arc::clone(&manager), own, stop.clone()));

@@ -172,7 +172,10 @@ impl Member {
         if let Some(role) = &self.manager
             && !role.manager().await_vote(VOTE_TIME).await
         {
-            tracing::warn!("this manager does not vote yet");
+            tracing::warn!(
+                "this manager does not vote yet; the swarm cannot rely on it for the quorum until \
+                 it does"
+            );
         }
     }
 
@@ -213,7 +216,8 @@ impl Member {
         if let Err(error) = self.files.set_unlock_key(None) {
             tracing::error!(
                 error = format!("{error:#}"),
-                "the keys of this worker are still sealed"
+                "cannot unseal the keys of this worker; they still need the unlock key after a \
+                 restart"
             );
         }
         self.forget_manager();
@@ -234,7 +238,10 @@ impl Member {
             .and_then(|()| self.file.change(state_dir, |file| file.raft_id = None));
         match removed {
             Ok(()) => tracing::info!("the Raft log of this worker is removed"),
-            Err(error) => tracing::error!(%error, "failed to remove the manager state from disk"),
+            Err(error) => tracing::error!(
+                %error,
+                "cannot remove the manager state from disk; trying again"
+            ),
         }
     }
 
@@ -252,7 +259,7 @@ impl Member {
         if let Some(failed) = self.manager.take() {
             if let Some(reason) = failed.manager().failure() {
                 let error = format!("{:#}", anyhow::Error::from_boxed(reason));
-                tracing::error!(error, "the manager failed and is restarting");
+                tracing::error!(error, "the manager failed; restarting it");
             }
             bounded("manager", failed.stop()).await;
         }
@@ -383,7 +390,10 @@ async fn ask_others(
                 Ok(Ok(given)) => return Some(given),
                 Ok(Err(error)) if error.code == Code::PermissionDenied => refusal = Some(error),
                 Ok(Err(_)) => {}
-                Err(error) => tracing::error!(%error, "a request to a manager failed"),
+                Err(error) => tracing::error!(
+                    %error,
+                    "a request to a manager was interrupted; waiting for the other managers"
+                ),
             }
         }
         None
@@ -394,7 +404,7 @@ async fn ask_others(
 
 fn report(error: &anyhow::Error) -> String {
     let text = format!("{error:#}");
-    tracing::error!(error = %text, "the manager of this node cannot start: trying again");
+    tracing::error!(error = %text, "the manager of this node cannot start; trying again");
     text
 }
 
@@ -412,7 +422,10 @@ async fn keep_managers(
         if !managers.is_empty() && managers != file.managers {
             if let Err(error) = file.change(&state_dir, |file| file.managers.clone_from(&managers))
             {
-                tracing::warn!(%error, "failed to store the list of managers");
+                tracing::warn!(
+                    %error,
+                    "cannot store the list of managers; a restarted daemon may use an older list"
+                );
             }
             addresses.send_replace(managers);
         }
@@ -425,6 +438,9 @@ async fn keep_managers(
 
 async fn bounded(what: &'static str, ending: impl Future<Output = ()>) {
     if timeout(STOP_TIMEOUT, ending).await.is_err() {
-        tracing::warn!(role = what, "did not stop in time: abandoned");
+        tracing::warn!(
+            role = what,
+            "a role of this node did not stop in time; continuing without waiting for it"
+        );
     }
 }

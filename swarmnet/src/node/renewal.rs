@@ -66,7 +66,10 @@ pub(crate) async fn keep_renewed(mut renewal: Renewal, stop: CancellationToken) 
             earliest = Instant::now() + RENEW_PAUSE;
             continue;
         };
-        tracing::warn!(error = format!("{error:#}"), "node certificate not renewed yet");
+        tracing::warn!(
+            error = format!("{error:#}"),
+            "cannot renew the node certificate; trying again"
+        );
         let ended = has_ended(tls.identity().certificate_pem.as_bytes(), SystemClock.now());
         let urgent = ended || command.is_some_and(|command| !is_met(&tls, &command));
         tokio::select! {
@@ -192,7 +195,11 @@ pub(crate) async fn keep_alive(
 /// Issues a new certificate for this manager if the current one has expired.
 pub(crate) fn revive(manager: &Manager, tls: &TlsContext, files: &IdentityFiles) {
     if let Err(error) = certify_itself(manager, tls, files) {
-        tracing::warn!(error = format!("{error:#}"), "this manager's certificate has expired");
+        tracing::warn!(
+            error = format!("{error:#}"),
+            "cannot replace this manager's expired certificate; other nodes refuse it until a \
+             retry succeeds"
+        );
     }
 }
 

@@ -97,7 +97,10 @@ impl Node {
         };
         if let Err(error) = resumed {
             let text = format!("{error:#}");
-            tracing::error!(error = %text, "the stored membership cannot be restored");
+            tracing::error!(
+                error = %text,
+                "the stored membership cannot be restored; trying again"
+            );
             self.error = Some(text);
         }
         self.publish();
@@ -139,7 +142,10 @@ impl Node {
                 Some(request) = self.requests.recv() => self.serve(request).await,
                 Some(ended) = self.attempt.join_next() => match ended {
                     Ok(result) => self.joined(result).await,
-                    Err(error) => tracing::error!(%error, "join attempt failed"),
+                    Err(error) => tracing::error!(
+                        %error,
+                        "the attempt to join was interrupted; this node has not joined the swarm"
+                    ),
                 },
                 () = until(answer_by) => self.answer_late(),
                 () = other_role => self.change_role().await,
@@ -286,7 +292,11 @@ impl Node {
             Ok((plan, addresses)) => {
                 let pending = PendingJoin { request: request.clone(), key_pem: plan.key_pem() };
                 if let Err(error) = pending.save(self.files.state_dir()) {
-                    tracing::warn!(%error, "this join will not resume after a restart");
+                    tracing::warn!(
+                        %error,
+                        "cannot store the request to join; this join will not resume after a \
+                         restart"
+                    );
                 }
                 self.begin_join(plan, addresses, Some(reply));
             }
@@ -317,7 +327,7 @@ impl Node {
         match (&result, &joining.reply) {
             (Ok(()), _) => tracing::info!("this node has joined a swarm"),
             (Err(error), None) => {
-                tracing::error!(%error, "the join has failed");
+                tracing::error!(%error, "the join has failed; this node stays outside the swarm");
                 self.error = Some(error.to_string());
             }
             (Err(_), Some(_)) => {}
@@ -378,11 +388,20 @@ impl Node {
             Membership::Inside(member) => {
                 if let Err(error) = leave::resign(&member).await {
                     let error = format!("{error:#}");
-                    tracing::warn!(%error, "left as a manager: run `docker node demote` for it on another one");
+                    tracing::warn!(
+                        %error,
+                        "cannot give up the manager role before leaving; the swarm counts this \
+                         node as a manager until you run `docker node demote` for it on another \
+                         one"
+                    );
                 }
                 if let Err(error) = member.leave().await {
                     let error = format!("{error:#}");
-                    tracing::warn!(%error, "the swarm's resources were only partly removed");
+                    tracing::warn!(
+                        %error,
+                        "cannot remove all of the swarm's resources; this node leaves anyway, and \
+                         the rest stays on the host"
+                    );
                 }
             }
         }
@@ -393,7 +412,11 @@ impl Node {
 
     fn forget(&self) {
         if let Err(error) = leave::remove_files(&self.files) {
-            tracing::error!(%error, "failed to remove the swarm state from disk");
+            tracing::error!(
+                %error,
+                "cannot remove the swarm state from disk; some of its files stay in the state \
+                 directory"
+            );
         }
     }
 

@@ -32,7 +32,7 @@ impl LogQueue {
                 // A broken log has no place for its own error.
                 let _ = log.write_all(&bytes);
                 if dropped > 0 {
-                    tracing::warn!(lines = dropped, "the log was blocked, and has lost lines");
+                    tracing::warn!(lines = dropped, "the log was blocked; some lines are lost");
                 }
             }
         })?;

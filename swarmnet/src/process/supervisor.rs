@@ -8,7 +8,10 @@ use sd_notify::NotifyState;
 /// Sends a state to the supervisor; has no effect without a supervisor.
 pub(crate) fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(false, &[state]) {
-        tracing::warn!(%error, "the supervisor cannot be notified");
+        tracing::warn!(
+            %error,
+            "cannot notify the supervisor; it may consider this daemon unresponsive and restart it"
+        );
     }
 }
 
@@ -18,7 +21,12 @@ pub(crate) fn store(name: &str, socket: BorrowedFd<'_>) {
     // Keeps the socket in the store even after a socket error.
     let state = [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
     if let Err(error) = sd_notify::notify_with_fds(false, &state, &[socket]) {
-        tracing::warn!(%error, name, "failed to store a socket with the supervisor");
+        tracing::warn!(
+            %error,
+            name,
+            "cannot store a socket with the supervisor; the socket will not survive a restart of \
+             the daemon"
+        );
     }
 }
 
@@ -27,7 +35,11 @@ pub(crate) fn forget(name: &str) {
     if let Err(error) =
         sd_notify::notify(false, &[NotifyState::FdStoreRemove, NotifyState::FdName(name)])
     {
-        tracing::warn!(%error, name, "failed to remove a socket from the supervisor");
+        tracing::warn!(
+            %error,
+            name,
+            "cannot remove a socket from the supervisor; the next daemon may inherit it"
+        );
     }
 }
 

@@ -61,9 +61,14 @@ impl Sockets {
                 dns_sockets::TCP => stored.tcp = Some(socket),
                 name if name.starts_with(task_listeners::PREFIX) => of_tasks.inherit(name, socket),
                 name if OUTDATED.contains(&name) => {
-                    tracing::warn!(%name, "the supervisor holds port 53 of this host, which swarmnet no longer needs: remove this socket from its configuration");
+                    tracing::warn!(
+                        %name,
+                        "the supervisor holds port 53 of this host, which swarmnet no longer \
+                         needs; the port stays occupied until you remove this socket from its \
+                         configuration"
+                    );
                 }
-                _ => tracing::warn!(%name, "inherited socket with an unknown name"),
+                _ => tracing::warn!(%name, "an inherited socket has an unknown name; closing it"),
             }
         }
         let docker = docker_group();
@@ -77,7 +82,8 @@ impl Sockets {
         {
             tracing::warn!(
                 error = format!("{error:#}"),
-                "no standby of the network plugin: the engine will wait for it while this daemon is stopped"
+                "cannot start the standby of the network plugin; the engine will wait for the \
+                 plugin while this daemon is stopped"
             );
         }
         let (api, api_at_end) = match api {

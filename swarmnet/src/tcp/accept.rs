@@ -36,7 +36,10 @@ pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
             Ok(accepted) => return accepted,
-            Err(error) => tracing::warn!(%error, "cannot accept a client"),
+            Err(error) => tracing::warn!(
+                %error,
+                "cannot accept a TCP client; trying again shortly"
+            ),
         }
         sleep(ACCEPT_RETRY).await;
     }

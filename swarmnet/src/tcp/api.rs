@@ -58,7 +58,7 @@ impl TcpApi {
                 }
             };
             if problem.send_replace(Some(text.clone())).as_ref() != Some(&text) {
-                tracing::error!("{text}");
+                tracing::error!("{text}; trying again");
             }
             sleep(RETRY).await;
         };

@@ -40,7 +40,11 @@ pub(crate) async fn serve(
 ) {
     let serving = async {
         if let Err(error) = run(addr, &state_dir, api_socket).await {
-            tracing::error!(%addr, "no page: {error:#}");
+            tracing::error!(
+                %addr,
+                error = format!("{error:#}"),
+                "cannot serve the web UI; the daemon runs without it"
+            );
         }
     };
     stop.run_until_cancelled(serving).await.unwrap_or(());

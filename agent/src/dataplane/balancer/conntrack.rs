@@ -34,7 +34,7 @@ pub async fn run(loaded: watch::Receiver<Option<Maps>>, stop: CancellationToken)
                 next_pause(pause, swept)
             }
             Ok(Err(error)) => {
-                tracing::warn!(%error, "sweeping the flow table failed");
+                tracing::warn!(%error, "cannot remove expired flows; trying again shortly");
                 PAUSE_MIN
             }
             Err(_) => return,

@@ -89,8 +89,8 @@ pub async fn run(sockets: SocketSweep, stop: CancellationToken) {
                 let error: &dyn std::error::Error = &error;
                 tracing::warn!(
                     error,
-                    "UDP sockets that an earlier version has connected may wait \
-                    for backends that are gone"
+                    "cannot check the UDP sockets that an earlier version has connected; they may \
+                     wait for backends that are gone"
                 );
                 return;
             }

@@ -31,7 +31,7 @@ pub(crate) async fn run(
         let Some(maps) = loaded.borrow().clone() else { continue };
         let sweep = move || sweep_services(&maps).and_then(|()| sweep_traffic(&maps));
         if let Ok(Err(error)) = spawn_blocking(sweep).await {
-            tracing::warn!(%error, "removing unused counters failed");
+            tracing::warn!(%error, "cannot remove unused counters; trying again later");
         }
     }
 }

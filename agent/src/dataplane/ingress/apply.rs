@@ -156,7 +156,11 @@ async fn keep_outgoing(kernel: &Kernel, ports: BTreeSet<PortId>) {
     let maps = kernel.maps.clone();
     let kept = tokio::task::spawn_blocking(move || connections::keep_outgoing(&maps, &ports));
     if let Ok(Err(error)) = kept.await {
-        tracing::warn!(error = chain(&error), "outgoing connections from new published ports end");
+        tracing::warn!(
+            error = chain(&error),
+            "cannot record the host's outgoing connections from newly published ports; these \
+             connections will break"
+        );
     }
 }
 

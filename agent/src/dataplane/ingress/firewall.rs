@@ -130,7 +130,11 @@ pub async fn keep_own(
             failure = ensure(spec, maps, &mut no_routing).await.err();
         }
         if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
-            tracing::warn!(error, "firewall rules for egress and published ports are not complete");
+            tracing::warn!(
+                error,
+                "cannot write all firewall rules; egress and published ports may fail until a \
+                 retry succeeds"
+            );
         }
         last_failure = failure;
         let due = async {

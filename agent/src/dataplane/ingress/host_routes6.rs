@@ -34,7 +34,11 @@ impl HostRoutes6 {
             *self = Self::default();
         } else if self.rests_until.is_none_or(|until| until <= Instant::now()) {
             let listed = netlink.routes6().await.inspect_err(|error| {
-                tracing::warn!(error = %chain(error), "allowed IPv6 clients are judged by older routes");
+                tracing::warn!(
+                    error = %chain(error),
+                    "cannot list the host's IPv6 routes; allowed IPv6 clients are judged by the \
+                     last known routes"
+                );
             });
             self.take(listed.ok(), Instant::now());
         }

@@ -76,7 +76,10 @@ impl Loader {
         // After a reboot, the bans hold before the first port opens.
         let (bans, maps) = (self.bans.clone(), plane.maps());
         if let Err(error) = tokio::task::spawn_blocking(move || bans.restore(&maps)).await? {
-            tracing::error!(error = chain(&error), "the bans of this node are not restored");
+            tracing::error!(
+                error = chain(&error),
+                "cannot restore the bans of this node; banned clients may be able to connect"
+            );
         }
         Ok(Arc::new(plane))
     }

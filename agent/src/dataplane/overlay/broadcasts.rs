@@ -108,8 +108,11 @@ pub(crate) async fn run(
     let frames = match open(&resolver) {
         Ok(frames) => frames,
         Err(error) => {
-            let problem = "broadcasts of containers stay on this node: does the unit of swarmnet allow AF_PACKET?";
-            tracing::warn!(%error, "{problem}");
+            tracing::warn!(
+                %error,
+                "cannot receive the broadcasts of containers; they stay on this node (does the \
+                 unit of swarmnet allow AF_PACKET?)"
+            );
             return;
         }
     };

@@ -83,7 +83,10 @@ impl Lookups {
                     .map(|it| *shares = it)
             };
             if let Ok(Some(Err(error))) = spawn_blocking(|| maps.map(sweep)).await {
-                tracing::warn!(%error, "removing old DNS answers");
+                tracing::warn!(
+                    %error,
+                    "cannot remove old DNS answers from the network policy; trying again later"
+                );
             }
             tokio::time::sleep(SWEEP_EVERY).await;
         }

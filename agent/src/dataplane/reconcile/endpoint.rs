@@ -171,7 +171,11 @@ impl Reconciler {
             Err(error) => {
                 // The engine calls Leave only once, so the device is removed even if the journal
                 // could not be written.
-                tracing::warn!(%error, "writing the plugin journal");
+                tracing::warn!(
+                    %error,
+                    "cannot record in the plugin journal that an endpoint has left; removing its \
+                     device anyway"
+                );
                 match self.journal.read().endpoints.get(id) {
                     Some(endpoint) => endpoint.clone(),
                     None => return,
@@ -188,7 +192,11 @@ impl Reconciler {
             None => removal.await,
         };
         if let Err(error) = removed {
-            tracing::warn!(device = %host, error = %chain(&error), "removing a device");
+            tracing::warn!(
+                device = %host,
+                error = %chain(&error),
+                "cannot remove the device of an endpoint; the next pass tries again"
+            );
         }
     }
 }

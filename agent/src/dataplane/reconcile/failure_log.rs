@@ -38,22 +38,27 @@ impl FailureLog {
         let error = chain(error);
         let is_new = self.blockers.insert(error.clone());
         if is_new && !self.earlier_blockers.contains(&error) {
-            tracing::warn!(%action, %error, "{}", blocker.effect());
+            tracing::warn!(
+                %action,
+                %error,
+                "cannot apply a change to the data plane; {}",
+                blocker.effect()
+            );
         }
     }
 
-    pub(super) fn failure(&mut self, error: &str, message: &str) {
+    pub(super) fn failure(&mut self, error: &str, what_failed: &str) {
         if self.failures.len() >= TEXTS_MAX {
             self.failures.clear();
         }
         if self.failures.insert(error.to_owned()) {
-            tracing::warn!(%error, "{message}");
+            tracing::warn!(%error, "{what_failed}; trying again");
         }
     }
 
     pub(super) fn end_pass(&mut self, last: &RoundResult) {
         match last.reason() {
-            Some(reason) => self.failure(&reason, "failed to update the data plane, retrying"),
+            Some(reason) => self.failure(&reason, "cannot update the data plane"),
             None => self.failures.clear(),
         }
     }

@@ -28,7 +28,10 @@ type Failure = Result<Infallible, NetlinkError>;
 /// Notifies `changed` until `stop`.
 pub async fn run(changed: Arc<Notify>, stop: CancellationToken) {
     let warn = |Err(error): Failure| {
-        tracing::warn!(error = %chain(&error), "changes of the host are seen late");
+        tracing::warn!(
+            error = %chain(&error),
+            "cannot watch the host's network for changes; they are noticed only by periodic checks"
+        );
     };
     let all = async {
         tokio::join!(

@@ -125,7 +125,7 @@ impl NumbersFile {
             tracing::error!(
                 without_room,
                 "no numbers left: this node's maps hold {services} services (one per network, one \
-                 for published ports) and {nodes} other nodes; what is beyond is not served here"
+                 for published ports) and {nodes} other nodes; further ones are not served here"
             );
         }
         self.warned = full;
@@ -161,7 +161,11 @@ impl NumbersFile {
         self.numbers = Arc::new(Numbers { boot_id, ..Numbers::default() });
         self.checked = false;
         if let Err(error) = self.compact() {
-            tracing::warn!(%error, directory = %self.directory.display(), "writing {NUMBERS}");
+            tracing::warn!(
+                %error,
+                directory = %self.directory.display(),
+                "cannot empty {NUMBERS}; it keeps numbers that are no longer in use"
+            );
         }
     }
 

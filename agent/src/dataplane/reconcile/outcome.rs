@@ -32,7 +32,7 @@ impl Blocker {
     pub(super) fn effect(self) -> &'static str {
         match self {
             Self::Port => "published ports are not reachable on every interface",
-            Self::FullTable => "a table of this node is full",
+            Self::FullTable => "this node lacks the entries that do not fit into a full table",
             Self::Encryption => "this node cannot encrypt",
         }
     }

@@ -173,7 +173,11 @@ impl HostPorts {
         }
         match owners_file::write(&self.directory, &owners) {
             Ok(()) => self.owners_written = Some(owners),
-            Err(error) => tracing::warn!(%error, "writing the owners of ports"),
+            Err(error) => tracing::warn!(
+                %error,
+                "cannot store which programs of the host use published ports; the next pass tries \
+                 again"
+            ),
         }
     }
 }

@@ -71,9 +71,13 @@ impl Programs {
                 }
             }
             Ok(Err(error)) => {
-                log.failure(&chain(&error), "replacing the programs of an earlier version")
+                log.failure(&chain(&error), "cannot replace the programs of an earlier version")
             }
-            Err(error) => tracing::error!(%error, "replacing programs was interrupted"),
+            Err(error) => tracing::error!(
+                %error,
+                "replacing the programs of an earlier version was interrupted; the next pass \
+                 tries again"
+            ),
         }
     }
 }

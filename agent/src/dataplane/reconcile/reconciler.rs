@@ -96,7 +96,7 @@ impl Reconciler {
         programs.load().await?;
         let cgroup = find_cgroup2(config.cgroup2.as_deref());
         if cgroup.is_none() {
-            tracing::warn!("no cgroup2 found: services are balanced per packet only");
+            tracing::warn!("no cgroup2 found; services are balanced per packet only");
         }
         Ok(Self {
             views: parts.views,

@@ -33,7 +33,12 @@ pub(super) fn reset(
         if let Err(error) =
             in_sandbox(gateway.sandbox.as_deref(), |diag| diag.destroy_tcp(is_banned))
         {
-            tracing::warn!(%error, task = %gateway.task, "connections of banned clients stay until their timeout");
+            tracing::warn!(
+                %error,
+                task = %gateway.task,
+                "cannot close a task's connections with banned clients; they stay until their \
+                 timeout"
+            );
         }
     }
     Ok(())

@@ -38,7 +38,11 @@ pub async fn run(
         let (Some(maps), journal) = (maps.borrow().clone(), journal.read()) else { continue };
         match tokio::task::spawn_blocking(move || sweep(&maps, &journal, causes)).await {
             Ok(Ok(again)) => pending.send_modify(|causes| causes.add(again)),
-            Ok(Err(error)) => tracing::warn!(%error, "idle clients of an ended task get no reset"),
+            Ok(Err(error)) => tracing::warn!(
+                %error,
+                "cannot reset the connections of ended tasks or banned clients; idle connections \
+                 stay open until they are used"
+            ),
             Err(_) => return,
         }
         tokio::time::sleep(PAUSE).await;
@@ -76,7 +80,11 @@ fn sweep(maps: &Maps, journal: &EndpointJournal, mut causes: Causes) -> io::Resu
 /// Logs the failure of one attachment, which must not keep the resets from the others.
 fn or_nothing(result: io::Result<BTreeSet<EpKey>>) -> BTreeSet<EpKey> {
     result.unwrap_or_else(|error| {
-        tracing::warn!(%error, "idle connections of a container are not checked");
+        tracing::warn!(
+            %error,
+            "cannot check the idle connections of a container; those to ended tasks stay open \
+             until they are used"
+        );
         BTreeSet::new()
     })
 }

@@ -30,8 +30,12 @@ pub(crate) async fn open(
     let routes = &Netlink::open()?.routes().await?.networks;
     let pool = choose(journal.gateway_pool_in_use(), configured, routes);
     if let Some(wanted) = configured.filter(|wanted| *wanted != pool) {
-        tracing::warn!(%wanted, in_use = %pool, "gateway-pool: tasks of this node still have addresses \
-            of the other range; drain the node, then restart this daemon");
+        tracing::warn!(
+            %wanted,
+            in_use = %pool,
+            "cannot change gateway-pool while tasks of this node have addresses of the other \
+             range; that range stays in use until you drain the node and restart this daemon"
+        );
     }
     warn_of_collision(pool, routes);
     Ok((pool, reported_networks(pool, routes)))
@@ -41,8 +45,12 @@ pub(crate) async fn open(
 /// behind such a route.
 pub(crate) fn warn_of_collision(pool: Ipv4Network, routes: &BTreeSet<Ipv4Network>) {
     if let Some(route) = collision(pool, routes) {
-        tracing::warn!(%route, gateway_pool = %pool, "tasks of this node cannot reach everything behind \
-            this route: they have the same addresses for egress; set gateway-pool to a free range");
+        tracing::warn!(
+            %route,
+            gateway_pool = %pool,
+            "the gateway pool overlaps a route of the host; tasks of this node cannot reach \
+             everything behind this route until you set gateway-pool to a free range"
+        );
     }
 }
 

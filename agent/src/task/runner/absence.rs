@@ -92,12 +92,19 @@ impl EngineAbsence {
                 }
             }
             Some(since) if since.elapsed() >= NOTICE => {
-                warn!(task.id = %task, "container exited while the Docker Engine was unavailable");
+                warn!(
+                    task.id = %task,
+                    "a container exited while the Docker Engine was unavailable; its task is \
+                     reported as ended, without an exit code"
+                );
                 self.reporter.put(task, step::ended_while_engine_away(&status, now, entry.goal));
             }
             // An engine that is stopping keeps its event stream open, but accepts no new calls.
             None if *polls >= POLLS_UNTIL_AWAY => {
-                warn!("the Docker Engine does not answer, and containers have ended");
+                warn!(
+                    "the Docker Engine does not answer, and containers have ended; it counts as \
+                     unavailable until it responds"
+                );
                 self.facts.send_replace(None);
             }
             Some(_) | None => {}

@@ -72,7 +72,7 @@ pub(super) async fn bring(
             source = source.hostname(),
             image = pushed.image,
             error = error.message(),
-            "failed to copy a pushed image"
+            "cannot copy a pushed image from a node; trying the next node, if there is one"
         );
         failures.push(format!("from {}: {}", source.hostname(), error.message()));
     }

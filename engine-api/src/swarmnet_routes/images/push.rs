@@ -169,7 +169,8 @@ impl Push {
             tracing::warn!(
                 node = node.hostname(),
                 error = error.message(),
-                "a pushed image will not be cleaned up"
+                "cannot register a pushed image for the cleanup; it stays on the node until you \
+                 remove it"
             );
         }
         Ok(PushState::Loaded { bytes: sent.load(Ordering::Relaxed) })

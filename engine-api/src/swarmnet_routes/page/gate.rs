@@ -82,7 +82,7 @@ impl PageGate {
         } else if is_right {
             self.pass(&request).await
         } else {
-            tracing::warn!(%client, "wrong password for the web UI");
+            tracing::warn!(%client, "wrong password for the web UI; the request is refused");
             sleep(WRONG_PASSWORD_DELAY).await;
             ask_for_password()
         };

@@ -178,7 +178,13 @@ impl Mover<'_> {
             operation.under_lease(moved, progress.while_attached(transfer.run(facts))).await;
         let stopped_at = copied.as_ref().ok().copied();
         if let Err(error) = self.commit(moved, copied.map(drop)).await {
-            tracing::warn!(volumes, from, to, why = error.to_string(), "volume move failed");
+            tracing::warn!(
+                volumes,
+                from,
+                to,
+                why = error.to_string(),
+                "cannot move volumes; discarding the copy on the target node"
+            );
             operation.swarm.cancel.run_until_cancelled(transfer.discard()).await;
             return Err(error);
         }

@@ -105,7 +105,11 @@ impl<'a> Operation<'a> {
             && let Err(error) =
                 self.call(VolumeCall::Report { volume: volume.to_owned(), text }).await
         {
-            tracing::warn!(%error, volume, "failed to add an event to the history");
+            tracing::warn!(
+                %error,
+                volume,
+                "cannot add an event to the history; the command continues without it"
+            );
         }
     }
 

@@ -293,7 +293,10 @@ impl LogWriter {
         if self.unwritten.failure().is_none()
             && let Err(error) = self.disk.close(self.unwritten.applied())
         {
-            tracing::warn!(%error, "the next start reads the journal");
+            tracing::warn!(
+                %error,
+                "cannot close the Raft log cleanly; the next start reads the journal"
+            );
         }
     }
 
@@ -319,7 +322,12 @@ impl LogWriter {
         let indexes: Vec<u64> = writes.iter().filter_map(LogWrite::entry).collect();
         let stored = self.disk.write(writes, self.unwritten.applied()).map_err(|error| {
             let cause = error.source().map(ToString::to_string);
-            tracing::error!(%error, cause, "this manager cannot participate in Raft until this is fixed");
+            tracing::error!(
+                %error,
+                cause,
+                "cannot write the Raft log; this manager cannot participate in Raft until this is \
+                 fixed"
+            );
             let error = Arc::new(error);
             self.unwritten.fail(Arc::clone(&error));
             error
