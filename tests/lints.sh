@@ -4,6 +4,7 @@
 CLIPPY_VERSION=0.1.95
 SHELLCHECK_VERSION=0.9.0
 MYPY_VERSION=1.0.1
+CLANG_VERSION=14.0.6
 
 excuse_lints() { # linter, the project's version of it
     [ -z "${STRICT:-}" ] && [[ $("$1" --version) != *" $2"* ]] || return 1
@@ -28,6 +29,14 @@ lint_scripts() {
     lint_python || excuse_lints mypy $MYPY_VERSION || return 1
     find_scripts | grep -Evx "$UNCHECKED" | xargs -d '\n' shellcheck || excuse_lints shellcheck $SHELLCHECK_VERSION
 }
+
+# Compiles as ebpf/build.rs does, which ignores warnings. Some come only from the optimizer, so -fsyntax-only is not enough.
+lint_bpf() (
+    clang=${CLANG:-clang}
+    cd ebpf || return 1
+    "$clang" @bpf/compile_flags.txt -Werror -Ibpf -idirafter "/usr/include/$(uname -m)-linux-gnu" \
+        -c bpf/swarmnet.bpf.c -o /dev/null || excuse_lints "$clang" $CLANG_VERSION
+)
 
 # Runs a cargo command whose warnings are lints. Cargo repeats the warnings of what it has built before.
 without_warnings() {

@@ -63,6 +63,7 @@ build_tests() { # options of cargo that choose test programs
 build_and_lint() {
     export RUSTC_WORKSPACE_WRAPPER=clippy-driver
     without_warnings "$CARGO" build --profile "$PROFILE" --workspace &&
+        lint_bpf &&
         without_warnings cargo_test --no-run --tests --benches &&
         without_warnings cargo_test --no-run --test cluster
 }
