@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* deliver.h: last step for every packet: to a task, to a client, to the host. */
+/*
+ * deliver.h: last step for every packet: to a task, to a client, to the host.
+ *
+ * A frame from a VXLAN device has the type PACKET_OTHERHOST, which `to_peer` changes so that the task
+ * accepts it. A reply that goes to the MAC learned from a client gets the uplink's own MAC from `ifaces`
+ * as its source.
+ */
 #ifndef SWN_DELIVER_H
 #define SWN_DELIVER_H
 

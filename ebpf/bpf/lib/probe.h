@@ -6,6 +6,9 @@
  * size shows what the underlay carries. The other node sends the frame back through its tunnel
  * device, like frames of tasks, and stores only the number of the test. The frames reach no task
  * and no socket. Messages about floating addresses share the VNI: floating/heartbeat.h.
+ *
+ * The frames have their own ethertype, SWN_ETH_PROBE. A request says whether the answer keeps its
+ * padding. The time of an answer is recorded only if the agent is waiting for it from that node.
  */
 #ifndef SWN_PROBE_H
 #define SWN_PROBE_H

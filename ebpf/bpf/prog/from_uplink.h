@@ -2,6 +2,9 @@
 /*
  * from_uplink.h: program for frames from outside (paths `mesh-local`, `mesh-remote`, `icmp-error`,
  * `ingress6`). Frames that do not concern the swarm pass unchanged.
+ *
+ * A tag for VLAN 0 carries only a priority, so such a frame counts as untagged. The tag is removed
+ * before the packet leaves through another device.
  */
 #ifndef SWN_FROM_UPLINK_H
 #define SWN_FROM_UPLINK_H
