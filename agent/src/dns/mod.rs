@@ -139,10 +139,9 @@ impl Resolver {
         self.server.tasks.close();
         self.server.tasks.wait().await;
         let thread = self.thread;
-        if tokio::task::spawn_blocking(|| thread.join()).await.is_err() {
-            tracing::warn!(
-                "cannot wait for the thread that answers DNS queries; stopping without it"
-            );
+        let joined = tokio::task::spawn_blocking(|| thread.join()).await;
+        if !matches!(joined, Ok(Ok(()))) {
+            tracing::warn!("the thread that answers DNS queries has failed; stopping without it");
         }
     }
 
