@@ -501,7 +501,7 @@ fn stored<T: Default>(read: Result<T, LocalError>) -> T {
     read.unwrap_or_else(|error| {
         warn!(
             error = &error as &dyn std::error::Error,
-            "cannot read the stored state; starting without it until a manager sends a new one"
+            "cannot read the stored view or task statuses; starting without them"
         );
         T::default()
     })

@@ -146,7 +146,7 @@ fn report(removal: io::Result<()>) {
     if let Err(error) = removal {
         tracing::warn!(
             %error,
-            "cannot remove the record of an exec; inspecting this exec will fail as if its stream \
+            "cannot remove the record of an exec; inspecting this exec may fail as if its stream \
              had been cut"
         );
     }

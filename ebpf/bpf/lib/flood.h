@@ -9,7 +9,7 @@
 struct ring {
 	__u32 vni;
 	__u32 next, stop;  /* interface indexes; `next` is 0 at the end */
-	__u32 sender;      /* endpoint_index; 0: on another node */
+	__u32 sender;      /* endpoint index; 0: on another node */
 };
 
 /*

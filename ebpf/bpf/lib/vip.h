@@ -14,7 +14,7 @@
 #include "lib/ipv6/icmp6.h"
 #include "lib/policy/enforce.h"
 
-/* Marks an attachment: from now on, packets to `endpoint_index` need a look-up of VIP_REV. */
+/* Marks an endpoint: from now on, packets to it need a look-up of VIP_REV. */
 static __always_inline void mark_vip_flows(__u32 endpoint_index)
 {
 	__u32 *f = bpf_map_lookup_elem(&lflags, &endpoint_index);

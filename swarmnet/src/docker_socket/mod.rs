@@ -155,7 +155,7 @@ impl DockerSocket {
         if let Err(error) = settled {
             tracing::warn!(
                 error = format!("{error:#}"),
-                "cannot set up the Docker Engine's socket as configured; trying again"
+                "cannot set up the Docker Engine's socket as configured; a running daemon tries again"
             );
         }
     }

@@ -89,7 +89,7 @@ pub async fn run(sockets: SocketSweep, stop: CancellationToken) {
                 let error: &dyn std::error::Error = &error;
                 tracing::warn!(
                     error,
-                    "cannot check the UDP sockets that an earlier version has connected; they may \
+                    "cannot close the UDP sockets that an earlier version has connected; they may \
                      wait for backends that are gone"
                 );
                 return;

@@ -28,12 +28,12 @@ const CGROUP_PREFIX: &str = "swarmnet-check";
 const ETHERNET_MTU: u32 = 1500;
 const VXLAN: &str = "check";
 const VETH: &str = "near";
-/// Address of the node that the trial plays, and source address of the tunnel to this node.
+/// Address of the node that the check plays, and source address of the tunnel to this node.
 const PEER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
-/// Part of the trial that the kernel refused.
+/// Part of the check that the kernel refused.
 #[derive(Debug, thiserror::Error)]
 pub enum TrialError {
     #[error(transparent)]
@@ -73,7 +73,7 @@ pub enum TunnelSource {
 /// network namespace; all is removed again. Blocks.
 ///
 /// # Errors
-/// Part of the trial that the kernel refused.
+/// Part of the check that the kernel refused.
 pub fn try_kernel(bpffs: &Path, attach: Attach) -> Result<TunnelSource, TrialError> {
     let sizes = sizes::for_memory(sizes::memory_bytes());
     let options =
@@ -88,7 +88,7 @@ pub fn try_kernel(bpffs: &Path, attach: Attach) -> Result<TunnelSource, TrialErr
     })
 }
 
-/// Gives this thread an empty BPF file system. No daemon or other trial sees its pins, and they end with
+/// Gives this thread an empty BPF file system. No daemon or other check sees its pins, and they end with
 /// the thread, also if the process is killed.
 fn mount_own_bpffs(path: &Path) -> nix::Result<()> {
     const NONE: Option<&str> = None;
@@ -162,7 +162,7 @@ async fn try_device_programs(plane: &Dataplane) -> Result<(), TrialError> {
 fn try_socket_programs(plane: &Dataplane) -> Result<(), TrialError> {
     // Without cgroup2, the daemon works without these programs.
     let Some(root) = find_cgroup2(None) else { return Ok(()) };
-    // Containers may share the tree of cgroups, and no other trial has this network namespace.
+    // Containers may share the tree of cgroups, and no other check has this network namespace.
     let own = root.join(format!("{CGROUP_PREFIX}-{}", netns::current_cookie()?));
     // The daemon needs no writable tree. On its root, these programs do nothing: their maps name no namespace.
     let cgroup = if std::fs::create_dir(&own).is_ok() { &own } else { &root };

@@ -40,8 +40,8 @@ pub async fn run(
             Ok(Ok(again)) => pending.send_modify(|causes| causes.add(again)),
             Ok(Err(error)) => tracing::warn!(
                 %error,
-                "cannot reset the connections of ended tasks or banned clients; idle connections \
-                 stay open until they are used"
+                "cannot reset the connections of ended tasks, banned clients or denied callers; \
+                 idle connections stay open until they are used"
             ),
             Err(_) => return,
         }
@@ -82,7 +82,7 @@ fn or_nothing(result: io::Result<BTreeSet<EpKey>>) -> BTreeSet<EpKey> {
     result.unwrap_or_else(|error| {
         tracing::warn!(
             %error,
-            "cannot check the idle connections of a container; those to ended tasks stay open \
+            "cannot check the idle connections of a container; those that should be reset stay open \
              until they are used"
         );
         BTreeSet::new()

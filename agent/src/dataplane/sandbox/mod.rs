@@ -51,7 +51,7 @@ pub struct State {
     pub links: BTreeMap<String, HostSide>,
     /// Entries of map `ifaces` by interface index, without uplinks.
     pub ifaces: BTreeMap<u32, Iface>,
-    /// Attachments by number (`endpoint_index`): the addresses to which answers of the resolver go.
+    /// Addresses to which the resolver's answers go, by endpoint index.
     pub dns_clients: BTreeMap<u32, DnsClient>,
     /// Subnets of sandboxes, by namespace cookie.
     pub netns: BTreeMap<u64, NetnsValue>,

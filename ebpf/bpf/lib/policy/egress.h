@@ -111,7 +111,7 @@ static __always_inline int allows_egress(const struct egress_key *called, __u64 
 	return 0;
 }
 
-/* Returns 0 if a packet may leave by the gateway `endpoint_index`, else its verdict; counts the packet. */
+/* Returns 0 if a packet may leave through this gateway endpoint, else its verdict; counts the packet. */
 CHECKED_ONCE int judge_egress(const struct egress *e, __u32 endpoint_index)
 {
 	struct ep_policy *own = policy_of(endpoint_index);

@@ -13,7 +13,7 @@
 
 /* Sender and receiver of an overlay packet. */
 struct ends {
-	__u16 from, to; /* endpoint_index; 0: on another node */
+	__u16 from, to; /* endpoint indexes; 0: on another node */
 	__be32 dst;
 	struct sample sample;
 };
@@ -36,7 +36,7 @@ static __always_inline int is_still(const struct ep *ep, __u32 vni, __be32 addr)
 	return ep->addr == addr && ep->identity.vni == vni;
 }
 
-/* Fills the identity of the peer with the index `endpoint_index`, or else with the address in `x`. */
+/* Fills the peer's identity from its endpoint index, or else from the address in `x`. */
 static __always_inline void identify_peer(struct exchange *x, __u32 endpoint_index, __u32 vni)
 {
 	struct ep_policy *local = policy_of(endpoint_index);

@@ -183,7 +183,7 @@ impl Mover<'_> {
                 from,
                 to,
                 why = error.to_string(),
-                "cannot move volumes; discarding the copy on the target node"
+                "cannot complete a volume move; discarding any incomplete copy on the target node"
             );
             operation.swarm.cancel.run_until_cancelled(transfer.discard()).await;
             return Err(error);
