@@ -41,7 +41,7 @@ enum ct_path {
 	CT_TARGET_PORT = 4096,     /* conntrack has translated the published port to the target port */
 	CT_HAS_ACK = 8192,         /* `last_ack` of this entry is valid */
 	CT_UNCONFIRMED = 16384,    /* the client has not yet shown that it receives the server's packets */
-	CT_UNACKNOWLEDGED = 32768, /* the last segment had data, which its receiver has not acknowledged */
+	CT_UNACKNOWLEDGED = 32768, /* the last segment was data or a probe, and its receiver has not answered */
 };
 
 /*

@@ -23,7 +23,7 @@ enum ct_state {
 	CT_STATE_NEW,            /* only the client has sent */
 	CT_STATE_ANSWERED,       /* the server has answered, but the client's address may be forged */
 	CT_STATE_ESTABLISHED,
-	CT_STATE_UNACKNOWLEDGED, /* TCP: established, and data waits for its acknowledgement */
+	CT_STATE_UNACKNOWLEDGED, /* TCP: established, and data or a probe waits for its acknowledgement */
 	CT_STATE_HALF_CLOSED,    /* TCP: established, and one side has sent its FIN */
 	CT_STATE_CLOSED,         /* TCP: both sides have sent their FIN, or one side a reset */
 };
@@ -33,7 +33,7 @@ struct ct_event {
 	__u16 tcp : 8;        /* TCP flags */
 	__u16 is_reply : 1;
 	__u16 confirms : 1;   /* the packet shows that the client receives the server's packets */
-	__u16 awaits_ack : 1; /* the packet has data that its receiver has not acknowledged */
+	__u16 awaits_ack : 1; /* the packet is a probe, or has data that its receiver has not acknowledged */
 };
 
 static __always_inline int closes_flow(__u32 flags)

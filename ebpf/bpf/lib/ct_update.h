@@ -103,12 +103,12 @@ CHECKED_ONCE int ct_store(int was_open, int is_open)
  * has opened or closed, both entries move to the right table. With `may_take_over`, the flow gets its reverse
  * tuple back from the same connection through another entry node.
  */
-static __always_inline int ct_keep(struct ct_flow *flow, struct ct_val *other, int may_take_over)
+static __always_inline int ct_keep(struct ct_flow *flow, struct ct_val *other, int may_open, int may_take_over)
 {
 	__u32 share = share_of(flow->val.service_index, flow->key.proto);
 	int was_open = !!table_lookup(ct_open, &flow->key);
 	int is_open = was_open ? !ct_is_closed(&flow->val) :
-				 ct_is_open(flow->val.flags) && charge_share(&ct_shares, share, 2);
+				 may_open && ct_is_open(flow->val.flags) && charge_share(&ct_shares, share, 2);
 	struct ct_val *holder;
 
 	if (other) {
@@ -170,6 +170,16 @@ static __always_inline int is_acknowledged(const struct pkt *p, const struct ct_
 }
 
 /*
+ * True for a keepalive or a probe of a closed window. It has no data, but repeats the last acknowledged number
+ * to get an answer. A server whose client has vanished with a closed window sends nothing else.
+ */
+static __always_inline int is_tcp_probe(const struct pkt *p, const struct ct_val *receiver)
+{
+	return receiver->flags & CT_HAS_ACK && p->tcp == TCP_ACK && !p->data_len &&
+	       bpf_ntohl(receiver->last_ack) - bpf_ntohl(p->seq) == 1;
+}
+
+/*
  * Returns the most that a packet can mean for a flow; `ct_advance` compares it with the other entry. Datagrams
  * have no numbers, so any datagram of the client after a reply confirms its flow.
  */
@@ -203,13 +213,14 @@ static __always_inline int ct_advance(const struct ct_key *k, struct ct_val *v, 
 	if (p->proto == IPPROTO_TCP && event->confirms)
 		event->confirms = other && (event->is_reply ? ct_is_confirmed(other, v) : ct_is_confirmed(v, other));
 	if (other && is_acknowledged(p, other))
-		event->awaits_ack = 0;
+		event->awaits_ack = is_tcp_probe(p, other);
 	ct_set_state(v, ct_transition(v->flags, event));
 	/* The flags are read again: they may now include the FIN that another CPU has seen. */
 	flow->val.flags = v->flags;
 	flow->val.expires = now_s() + ct_timeout(p->proto, ct_state_of(flow->val.flags));
 	v->expires = flow->val.expires;
-	ct_keep(flow, other, may_take_over);
+	/* A handshake of an earlier version lacks CT_UNCONFIRMED, and the server repeats its SYN+ACK. */
+	ct_keep(flow, other, !(p->tcp & TCP_SYN), may_take_over);
 	return is_client6_alias(flow->val.new_client_addr) ? move_clients6() : 0;
 }
 

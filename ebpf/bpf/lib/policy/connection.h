@@ -111,7 +111,8 @@ static __always_inline int remove_open(const struct policy_ct_key *key)
 
 /*
  * Updates `policy_open` for a TCP segment without SYN, at the cost of the caller's share. A denied connection is
- * there, too, until the agent has told its caller. `known` is the entry of `policy_ct`, or null.
+ * there, too, until the agent has told its caller. `known` is the entry of `policy_ct`, or null. The first
+ * segment of an unknown connection gets no place, because it may be the last ACK of a closed one.
  */
 CHECKED_ONCE int track_tcp(const struct exchange *x, struct policy_ct *known, __u64 own)
 {
@@ -236,8 +237,13 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 	if (policy && key->proto == IPPROTO_TCP && x->sample.opens && !x->is_error &&
 	    cache_connection(key, &entry, caller_share(x, own->identity.name)))
 		return verdict;
-	if (!x->is_error)
-		table_update(policy_ct, key, &entry, BPF_ANY);
+	if (x->is_error)
+		return verdict;
+	if (key->proto == IPPROTO_TCP) {
+		store_flags(&entry, flags_after(ESTABLISHED_FLAGS, &x->segment, 0));
+		retry_with_next_segment(&entry);
+	}
+	table_update(policy_ct, key, &entry, BPF_ANY);
 	return verdict;
 }
 
@@ -267,7 +273,7 @@ static __always_inline int judge(struct exchange *x)
 	verdict = known ? judge_known(x, own, policy, known) : judge_unknown(x, own, policy);
 	if (policy && !is_traced() && !x->is_error) {
 		if (x->key.proto == IPPROTO_TCP && !(x->segment.tcp & TCP_SYN))
-			track_tcp(x, known ?: table_lookup(policy_ct, &x->key), own->identity.name);
+			track_tcp(x, known, own->identity.name);
 		else if (x->key.proto != IPPROTO_TCP && verdict < FLOW_DENIED)
 			track_datagram(x, known, own->identity.name);
 	}

@@ -124,7 +124,8 @@ CHECKED_ONCE int write_back(struct recent_connection *slot)
 	}
 	table_update(policy_ct, &copy->key, &copy->known, BPF_ANY);
 	/* The slot is released last, so that packets on other CPUs always find the connection. */
-	change_state(slot, copy->state, copy->state & ~RECENT_USED);
+	if (!change_state(slot, copy->state, copy->state & ~RECENT_USED)) /* data and its ACK change one bit often */
+		change_state(slot, copy->state ^ RECENT_UNACKNOWLEDGED, copy->state & ~RECENT_USED);
 	return 0;
 }
 

@@ -7,7 +7,7 @@ mod segment;
 mod story;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::conntrack::{MARGIN_S, now_s};
+use swarmnet_ebpf::conntrack::MARGIN_S;
 use swarmnet_ebpf::map::*;
 
 use self::node::{Node, Path};
@@ -115,15 +115,16 @@ fn a_silent_half_closed_connection_continues_unless_its_place_was_needed() {
     }
 }
 
-/// The previous release has neither the later flags nor numbers for replies, and no timeouts for policy.
+/// The previous release lacks two flags and the timeouts of policy, and has the client's number in both entries.
 #[test]
 #[ignore = "needs root; run by make test"]
 fn an_idle_connection_of_the_previous_release_keeps_its_place() {
     for path in all_paths() {
         let node = connect(path);
         let as_released = |flow: &mut CtValue| {
-            flow.flags &= !(CT_HAS_ACK | CT_UNCONFIRMED | CT_UNACKNOWLEDGED);
-            flow.last_ack = now_s();
+            flow.flags &= !(CT_UNCONFIRMED | CT_UNACKNOWLEDGED);
+            flow.flags |= CT_HAS_ACK;
+            flow.last_ack = 701_u32.to_be();
         };
         node.change::<Ct>(as_released);
         node.change::<CtNew>(as_released);
@@ -137,5 +138,51 @@ fn an_idle_connection_of_the_previous_release_keeps_its_place() {
         assert!(node.is_protected(), "{path:?}");
         node.forward(Server, "FA seq=701 ack=101 len=0");
         assert!(node.is_gone_after(CT_TCP_HALF_CLOSED + MARGIN_S + 1), "{path:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_forged_handshake_from_before_an_upgrade_gets_no_place_by_the_repeated_answer() {
+    for path in Path::OF_FLOWS {
+        let node = Node::new(path);
+        node.forward(Client, "S seq=100 len=0");
+        node.forward(Server, "SA seq=700 ack=101 len=0");
+        node.change::<CtNew>(|flow| flow.flags &= !CT_UNCONFIRMED);
+        node.advance(1);
+        node.forward(Server, "SA seq=700 ack=101 len=0");
+        assert_eq!(node.protected_entries(), 0, "{path:?}");
+    }
+}
+
+/// A phone stops reading, and then vanishes. The server's data and its FIN never leave the queue.
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_connection_whose_window_probes_are_not_answered_goes() {
+    let probe = "A seq=700 ack=101 len=0";
+    for path in Path::OF_FLOWS {
+        let node = connect(path);
+        node.advance(2);
+        node.forward(Server, probe);
+        node.forward(Client, "A seq=101 ack=701 len=0");
+        node.sweep_after(3_600);
+        assert!(node.is_protected(), "{path:?}");
+        node.advance(2);
+        node.forward(Server, probe);
+        assert!(node.is_gone_after(CT_TCP_UNACKNOWLEDGED + SOON), "{path:?}");
+    }
+}
+
+/// Another connection may take the slot in `policy_recent` as soon as both FINs have passed.
+#[test]
+#[ignore = "needs root; run by make test"]
+fn the_last_ack_of_a_forgotten_connection_gets_no_place() {
+    for path in Path::OF_POLICY {
+        let node = connect(path);
+        node.forward(Server, "FA seq=701 ack=101 len=0");
+        node.forward(Client, "FA seq=101 ack=702 len=0");
+        node.clear::<PolicyCt>();
+        node.forward(Server, "A seq=702 ack=102 len=0");
+        assert_eq!(node.world.maps.count(MapId::PolicyOpen).unwrap(), 0, "{path:?}");
     }
 }

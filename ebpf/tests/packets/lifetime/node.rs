@@ -108,6 +108,21 @@ impl Node {
         tables.into_iter().map(|table| self.world.maps.count(table).unwrap()).sum()
     }
 
+    /// True if the programs have charged the shares for exactly the entries that exist.
+    pub(super) fn has_exact_shares(&self) -> bool {
+        self.empty_policy_cache();
+        self.charged::<CtShares>() == self.world.maps.count(MapId::Ct).unwrap()
+            && self.charged::<PolicyShares>() == self.world.maps.count(MapId::PolicyOpen).unwrap()
+    }
+
+    fn charged<M: TypedMap<Key = u32, Value = u64>>(&self) -> usize {
+        let mut sum = 0_u64;
+        // Element 0 counts the free entries.
+        let add = |share, count| sum = sum.wrapping_add(if share == 0 { 0 } else { count });
+        self.world.maps.scan::<M>(add).unwrap();
+        sum as usize
+    }
+
     /// True if all entries of the connection are in the tables that never evict.
     pub(super) fn is_protected(&self) -> bool {
         let all = match self.path {
@@ -174,7 +189,7 @@ impl Node {
         }
     }
 
-    fn clear<M: TypedMap>(&self) {
+    pub(super) fn clear<M: TypedMap>(&self) {
         for key in self.world.maps.keys::<M>().unwrap() {
             self.world.maps.delete::<M>(&key).unwrap();
         }

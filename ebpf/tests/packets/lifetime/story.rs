@@ -90,6 +90,7 @@ impl<'a> Story<'a> {
             Ending::Reset => self.pass(&self.segment(first, "RA", 0)),
             Ending::BothSilent => {}
         }
+        assert!(self.node.has_exact_shares());
         let seconds = self.linux.timeout() - self.silence + SOON;
         assert!(self.node.is_gone_after(seconds), "dead for {seconds} s: {:?}", self.linux);
     }
