@@ -56,6 +56,8 @@ static __always_inline __be16 fragment_id(const struct pkt6 *p)
 /* Parses the headers at `off`; returns 0 if they are cut off or no IPv6. */
 static __noinline int parse6(struct __sk_buff *skb, __u32 off, struct pkt6 *p)
 {
+	struct l4_start tcp;
+
 	__builtin_memset(p, 0, sizeof(*p));
 	if (bpf_skb_load_bytes(skb, off, &p->ip, sizeof(p->ip)) || bpf_ntohl(p->ip.first) >> 28 != 6)
 		return 0;
@@ -69,8 +71,13 @@ static __noinline int parse6(struct __sk_buff *skb, __u32 off, struct pkt6 *p)
 	}
 	if (is_later6(p))
 		return 1;
-	if (p->proto == IPPROTO_TCP)
-		bpf_skb_load_bytes(skb, off + p->head + 13, &p->tcp, 1);
+	/* The quote in an ICMP error may end before the flags. */
+	if (p->proto == IPPROTO_TCP && !bpf_skb_load_bytes(skb, off + p->head, &tcp, sizeof(tcp))) {
+		p->sport = tcp.sport;
+		p->dport = tcp.dport;
+		p->tcp = tcp.tcp;
+		return 1;
+	}
 	return !bpf_skb_load_bytes(skb, off + p->head, &p->sport, 4);
 }
 
