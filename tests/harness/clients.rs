@@ -149,6 +149,11 @@ impl Connection {
         self.stream.get_mut().write_all(request.as_bytes())
     }
 
+    /// Closes the direction to the task, as `nc -N` does after its request.
+    pub fn finish_sending(&self) -> io::Result<()> {
+        self.stream.get_ref().shutdown(std::net::Shutdown::Write)
+    }
+
     pub fn receive(&mut self) -> io::Result<String> {
         for line in (&mut self.stream).lines() {
             if let Some(task) = line?.strip_prefix("Hostname: ") {

@@ -46,6 +46,8 @@ const ESTABLISHED: u32 = 1 << 1;
 const CLOSED: u32 = 1 << 7;
 /// Socket state of a TCP connection that has sent all its data, and still reads.
 const FIN_WAIT2: u32 = 1 << 5;
+/// Socket state of a TCP connection whose peer has sent all its data.
+const CLOSE_WAIT: u32 = 1 << 8;
 const LISTENING: u32 = 1 << 10;
 
 /// Address families of sockets, as the kernel numbers them.
@@ -129,7 +131,13 @@ pub fn dump_tcp_connections(family: u8) -> Vec<u8> {
     request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, (family, TCP), ESTABLISHED | FIN_WAIT2, &[0; ID])
 }
 
-/// Returns the same request, with `struct tcp_info` for each socket.
+/// Returns the request for all TCP sockets of a family that may wait for data, or whose peer may.
+pub fn dump_open_tcp_connections(family: u8) -> Vec<u8> {
+    let states = ESTABLISHED | FIN_WAIT2 | CLOSE_WAIT;
+    request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, (family, TCP), states, &[0; ID])
+}
+
+/// Returns the request of [`dump_tcp_connections`], with `struct tcp_info` for each socket.
 pub fn dump_tcp_infos(family: u8) -> Vec<u8> {
     let mut request = dump_tcp_connections(family);
     request[HEADER + EXTENSIONS_IN_REQUEST] = 1 << (INET_DIAG_INFO - 1);

@@ -59,7 +59,15 @@ impl SockDiag {
         self.of_both_families(diag_message::dump_tcp_connections, diag_message::tcp_connection)
     }
 
-    /// Returns the same connections with their measurements.
+    /// Returns the TCP connections on which either end may wait for data.
+    ///
+    /// # Errors
+    /// As [`Self::tcp_connections`].
+    pub fn open_tcp_connections(&self) -> io::Result<Vec<TcpConnection>> {
+        self.of_both_families(diag_message::dump_open_tcp_connections, diag_message::tcp_connection)
+    }
+
+    /// Returns the connections of [`Self::tcp_connections`] with their measurements.
     ///
     /// # Errors
     /// As [`Self::tcp_connections`].

@@ -10,6 +10,8 @@ use crate::ipv6::change_addresses;
 use crate::lab::{Lab, SLEEPER, assert_contains, wait_for};
 
 const RESET_WITHIN: Duration = Duration::from_secs(2);
+/// Duration of a request that is not answered before the end of a case.
+const LONG_REQUEST: Duration = Duration::from_secs(600);
 /// Firewall that drops segments outside the window, as the routers of clients do.
 const STRICT: &str = "add table inet strict; add chain inet strict in { type filter hook prerouting priority 0; }; \
                       add rule inet strict in ct state invalid drop";
@@ -87,10 +89,14 @@ pub(crate) fn follow_a_removed_permission(lab: &Lab) {
         "--name friend --network waits --constraint node.hostname==master {SLEEPER}"
     ));
     let addresses = addresses_of_db(lab);
-    let ways = addresses
+    let mut ways: Vec<_> = addresses
         .iter()
         .flat_map(|to| ["master", "node01"].map(|host| from_task(lab, host, to)))
         .collect();
+    for (_, connections) in &mut ways {
+        connections[0].send(LONG_REQUEST).unwrap();
+        connections[0].finish_sending().unwrap();
+    }
     let egress = from_task(lab, "master", "10.20.20.50:8068");
     let mut allowed = Client::in_task(lab, "master", "friend", &addresses[0]).connect(1);
     lab.docker("service update -d --label-add swarmnet.policy.allow=friend db");

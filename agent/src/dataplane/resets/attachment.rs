@@ -34,7 +34,7 @@ impl Attachment<'_> {
         let peer = |it: &TcpConnection| {
             self.key(subnets, it.peer).filter(|key| causes.addresses.contains_key(key))
         };
-        let mut connections = self.sockets(subnets)?;
+        let mut connections = self.sockets(subnets, SockDiag::tcp_connections)?;
         connections.retain(|it| peer(it).is_some());
         self.send_keepalives(&connections)?;
         Ok(connections.iter().filter_map(peer).collect())
@@ -44,7 +44,8 @@ impl Attachment<'_> {
     /// this node are among the callers.
     pub(super) fn check_permissions(&self) -> io::Result<BTreeSet<EpKey>> {
         let (subnets, mut own) = (self.subnets()?, BTreeSet::new());
-        let mut connections = self.sockets(subnets)?;
+        // A caller that has closed its direction still waits for the answer.
+        let mut connections = self.sockets(subnets, SockDiag::open_tcp_connections)?;
         if self.endpoint.is_gateway() {
             connections.retain(|it| !self.is_published(it.local.port()));
             return self.send_keepalives(&connections).map(|()| own);
@@ -75,8 +76,12 @@ impl Attachment<'_> {
 
     /// Returns the connections of the container's sockets on this attachment; none if the sandbox is gone,
     /// or not made yet.
-    fn sockets(&self, subnets: DualStack) -> io::Result<BTreeSet<TcpConnection>> {
-        let all = in_sandbox(self.endpoint.sandbox.as_deref(), SockDiag::tcp_connections)?;
+    fn sockets(
+        &self,
+        subnets: DualStack,
+        list: fn(&SockDiag) -> io::Result<Vec<TcpConnection>>,
+    ) -> io::Result<BTreeSet<TcpConnection>> {
+        let all = in_sandbox(self.endpoint.sandbox.as_deref(), list)?;
         let own = self.endpoint.address.ip();
         let own6 =
             if self.endpoint.is_gateway() { abi::gateway6(own) } else { subnets.ipv6_of(own) };
