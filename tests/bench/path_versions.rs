@@ -10,10 +10,26 @@ use crate::{overlay, published};
 
 const PATHS: usize = 4;
 
+/// With the same program in both labs, the lab that starts first is up to 1 % slower. So each version is
+/// first in half of the rounds.
 pub(crate) fn measure() -> Vec<Row> {
-    let [our_program, previous_program] = versions();
-    let our_lab = OwnLab::swarm_of("bench-paths", &our_program, &[]);
-    let previous_lab = OwnLab::swarm_of("bench-paths-peer", &previous_program, &[]);
+    let mut rows = measure_in_new_labs(true);
+    for (row, second) in rows.iter_mut().zip(measure_in_new_labs(false)) {
+        row.ours = row.ours.all().iter().chain(second.ours.all()).copied().collect();
+        row.peer = row.peer.all().iter().chain(second.peer.all()).copied().collect();
+    }
+    rows
+}
+
+fn measure_in_new_labs(ours_starts_first: bool) -> Vec<Row> {
+    let mut programs = versions();
+    if !ours_starts_first {
+        programs.reverse();
+    }
+    let first_lab = OwnLab::swarm_of("bench-paths", &programs[0], &[]);
+    let second_lab = OwnLab::swarm_of("bench-paths-2", &programs[1], &[]);
+    let (our_lab, previous_lab) =
+        if ours_starts_first { (first_lab, second_lab) } else { (second_lab, first_lab) };
     let ours = paths(&our_lab);
     let peers = paths(&previous_lab).map(|path| Path { name: PREVIOUS, ..path });
     let control = peers[0].itself();
