@@ -47,12 +47,9 @@ pub fn answer(
     if let Some(verdict) = reverse(&query, zone, dns_client, out) {
         return verdict;
     }
-    match (query.kind, &dns_client.upstreams) {
-        // `ANY` for an unknown name is refused: amplification attacks use such queries, tasks have
-        // no need of them.
-        (ANY, _) => empty(&query, Rcode::Refused, out),
-        (_, Upstreams::Nobody) => empty(&query, Rcode::NoSuchName, out),
-        (_, Upstreams::Host | Upstreams::Own { .. } | Upstreams::Engines { .. }) => {
+    match &dns_client.upstreams {
+        Upstreams::Nobody => empty(&query, Rcode::NoSuchName, out),
+        Upstreams::Host | Upstreams::Own { .. } | Upstreams::Engines { .. } => {
             Verdict::Forward(Box::new(query))
         }
     }

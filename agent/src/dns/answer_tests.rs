@@ -420,8 +420,8 @@ fn a_known_name_without_the_asked_kind_has_no_data() {
             1 none AAAA: NoError
             1 web ANY: NoError 10.0.2.2
             1 tasks.db ANY: NoError 10.0.2.11 10.0.2.12
-            1 nowhere ANY: Refused
-            503 nowhere ANY: Refused
+            1 nowhere ANY: forward to Host
+            503 nowhere ANY: NXDomain
         "#]],
     );
 }

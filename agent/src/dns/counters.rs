@@ -15,8 +15,8 @@ pub struct Counters {
     pub strangers: Counter,
     /// Messages that may not be replied to, such as replies.
     pub not_queries: Counter,
-    /// Queries to upstreams refused at the limit of a task, and TCP connections refused at the limit
-    /// of a task or of all tasks together.
+    /// Queries to upstreams refused at the limit of a task, and TCP connections closed because the
+    /// queue was full or they had waited too long.
     pub over_limit: Counter,
     /// Replies that the socket did not accept.
     pub unsent: Counter,

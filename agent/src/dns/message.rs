@@ -24,13 +24,22 @@ const TTL: u32 = 2;
 /// A pointer to the name of the question.
 pub const ASKED: &[u8] = &[0xc0, 0x0c];
 
+/// Flags in the third byte of the header.
+pub const RESPONSE: u8 = 0x80;
+pub const TRUNCATED: u8 = 0x02;
+pub const RECURSION_DESIRED: u8 = 0x01;
+/// Flags in the fourth byte of the header.
+pub const AUTHENTIC_DATA: u8 = 0x20;
+pub const CHECKING_DISABLED: u8 = 0x10;
+
 pub const IN: u16 = 1;
 pub const A: u16 = 1;
-const SOA: u16 = 6;
+pub const NS: u16 = 2;
+pub const SOA: u16 = 6;
 pub const PTR: u16 = 12;
 pub const AAAA: u16 = 28;
 pub const SRV: u16 = 33;
-const OPT_TYPE: u16 = 41;
+pub const OPT_TYPE: u16 = 41;
 /// Zone transfers and other types without data; `ANY` (255) is not included.
 pub const META: std::ops::RangeInclusive<u16> = 249..=254;
 pub const ANY: u16 = 255;
@@ -48,7 +57,7 @@ pub enum Rcode {
 }
 
 /// Transport of a query; decides how long the reply may be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Transport {
     Udp,
     Tcp,
@@ -94,7 +103,7 @@ impl Query {
     /// The message is not a query with exactly one question.
     pub fn read(message: &[u8], transport: Transport) -> Result<Self, QueryError> {
         let header: [u8; HEADER] = *message.first_chunk().ok_or(QueryError::Silent)?;
-        if header[2] & 0x80 != 0 {
+        if header[2] & RESPONSE != 0 {
             return Err(QueryError::Silent);
         }
         if header[2] & 0x78 != 0 {
@@ -109,12 +118,17 @@ impl Query {
 
     /// True if the client asks for recursion (`RD`).
     pub fn recursion_desired(&self) -> bool {
-        self.header[2] & 0x01 != 0
+        self.header[2] & RECURSION_DESIRED != 0
     }
 
     /// True if the client accepts data whose signatures are not checked (`CD`).
     pub fn checking_disabled(&self) -> bool {
-        self.header[3] & 0x10 != 0
+        self.header[3] & CHECKING_DISABLED != 0
+    }
+
+    /// True if the client wants to know whether the upstream has checked signatures (`AD`).
+    pub fn authentic_data(&self) -> bool {
+        self.header[3] & AUTHENTIC_DATA != 0
     }
 
     /// Returns the name in lower case, without the root label.
@@ -138,16 +152,16 @@ impl Query {
 }
 
 /// Bytes of a message that are still unread.
-struct Reader<'a>(&'a [u8]);
+pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+    pub(super) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(count)?;
         self.0 = rest;
         Some(taken)
     }
 
-    fn u16(&mut self) -> Option<u16> {
+    pub(super) fn u16(&mut self) -> Option<u16> {
         Some(u16::from_be_bytes(*self.take(2)?.first_chunk()?))
     }
 
@@ -172,7 +186,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips the name of a record; returns whether the name is the root.
-    fn pass_name(&mut self) -> Option<bool> {
+    pub(super) fn pass_name(&mut self) -> Option<bool> {
         let mut root = true;
         loop {
             match *self.take(1)?.first()? {
@@ -314,11 +328,11 @@ impl<'a> Reply<'a> {
             && self.answers == 0
             && !self.truncated;
         let authorities = u16::from(is_negative && self.add_authority());
-        let truncated = if self.truncated { 0x02 } else { 0 };
+        let truncated = if self.truncated { TRUNCATED } else { 0 };
         // The reply is authoritative and says that recursion is available: without an address,
         // clients might otherwise ask their next server.
-        self.out[2] = 0x84 | truncated | (self.query.header[2] & 0x01);
-        self.out[3] = 0x80 | (self.query.header[3] & 0x10) | (self.code as u8 & 0x0f);
+        self.out[2] = 0x84 | truncated | (self.query.header[2] & RECURSION_DESIRED);
+        self.out[3] = 0x80 | (self.query.header[3] & CHECKING_DISABLED) | (self.code as u8 & 0x0f);
         self.out[6..8].copy_from_slice(&self.answers.to_be_bytes());
         self.out[8..10].copy_from_slice(&authorities.to_be_bytes());
         self.out[10..12].copy_from_slice(&self.additional.to_be_bytes());
@@ -328,10 +342,16 @@ impl<'a> Reply<'a> {
 
 /// Appends the EDNS record to a written reply, if the client speaks EDNS.
 pub fn append_edns(query: &Query, code: Rcode, out: &mut Vec<u8>) {
-    let Some(edns) = query.edns else { return };
+    if let Some(edns) = query.edns {
+        append_opt(edns.dnssec_ok, code as u8 >> 4, out);
+    }
+}
+
+/// Appends an OPT record without options to a message.
+pub fn append_opt(dnssec_ok: bool, extended_code: u8, out: &mut Vec<u8>) {
     let size = UDP_MAX.to_be_bytes();
-    let flags = if edns.dnssec_ok { 0x80 } else { 0 };
-    out.extend_from_slice(&[0, 0, 41, size[0], size[1], code as u8 >> 4, 0, flags, 0, 0, 0]);
+    let flags = if dnssec_ok { 0x80 } else { 0 };
+    out.extend_from_slice(&[0, 0, 41, size[0], size[1], extended_code, 0, flags, 0, 0, 0]);
     let additional = u16::from_be_bytes([out[10], out[11]]) + 1;
     out[10..12].copy_from_slice(&additional.to_be_bytes());
 }

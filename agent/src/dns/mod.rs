@@ -25,6 +25,7 @@ mod forward;
 pub mod index;
 pub mod message;
 pub mod name;
+mod name_server;
 pub mod name_targets;
 mod owners;
 mod peer_limit;
@@ -39,7 +40,7 @@ mod udp;
 pub mod zone;
 
 use std::io;
-use std::net::{IpAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -52,6 +53,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::dns::resolv_conf::HostUpstreams;
 pub use crate::dns::resolv_conf::UpstreamFiles;
 use counters::Counters;
+pub(crate) use name_server::NameServer;
 pub(crate) use resolv_conf::ENGINE_RESOLVER;
 use server::Server;
 pub use server::Settings;
@@ -65,7 +67,7 @@ use udp::UdpLoop;
 const WAITING_MAX: usize = 8 << 20;
 
 /// Returns the name servers of this host's engine, else of the host.
-pub(crate) fn host_name_servers() -> Arc<[IpAddr]> {
+pub(crate) fn host_name_servers() -> Arc<[NameServer]> {
     HostUpstreams::new(UpstreamFiles::here()).servers()
 }
 

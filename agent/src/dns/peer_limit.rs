@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use tokio::sync::Notify;
+
 /// Limits concurrent work in total and per peer.
 #[derive(Debug)]
 pub(super) struct PeerLimit<K> {
@@ -10,6 +12,7 @@ pub(super) struct PeerLimit<K> {
     total_max: usize,
     /// Limit per peer, so that a single peer cannot take the whole total.
     each_max: usize,
+    released: Notify,
 }
 
 #[derive(Debug)]
@@ -28,7 +31,7 @@ pub(super) struct PeerPermit<K: Copy + Ord> {
 impl<K: Copy + Ord> PeerLimit<K> {
     pub(super) fn new(total_max: usize, each_max: usize) -> Arc<Self> {
         let counts = Mutex::new(PeerCounts { total: 0, by_peer: BTreeMap::new() });
-        Arc::new(Self { counts, total_max, each_max })
+        Arc::new(Self { counts, total_max, each_max, released: Notify::new() })
     }
 
     /// Grants a permit; `None` at a limit. A peer may hold no more permits than are left over, so
@@ -43,6 +46,18 @@ impl<K: Copy + Ord> PeerLimit<K> {
         counts.total += 1;
         counts.by_peer.insert(peer, own + 1);
         Some(PeerPermit { limit: Arc::clone(self), peer })
+    }
+
+    /// Waits until the limits allow a permit.
+    pub(super) async fn wait_for_permit(self: &Arc<Self>, peer: K) -> PeerPermit<K> {
+        loop {
+            // Created before the attempt, so that no release in between is missed.
+            let released = self.released.notified();
+            if let Some(permit) = self.acquire(peer) {
+                return permit;
+            }
+            released.await;
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, PeerCounts<K>> {
@@ -61,6 +76,9 @@ impl<K: Copy + Ord> Drop for PeerPermit<K> {
         } else {
             counts.by_peer.remove(&self.peer);
         }
+        drop(counts);
+        // All are woken, because the first in line may still be at its own limit.
+        self.limit.released.notify_waiters();
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use swarmnet_ebpf::abi::RESOLVER;
 use swarmnet_model::task::container::DnsConfig;
 
+use super::name_server::NameServer;
 use crate::etc_files::engine_dns::EngineDns;
 
 /// Most upstreams of a task; resolv.conf has the same limit.
@@ -48,8 +49,8 @@ struct CachedServers {
     checked_at: Option<Instant>,
     /// Device, inode, size and time of change; `None` while there is no file.
     stamp: Option<(u64, u64, u64, i64, i64)>,
-    of_host: Arc<[IpAddr]>,
-    of_engine: Option<Arc<[IpAddr]>>,
+    of_host: Arc<[NameServer]>,
+    of_engine: Option<Arc<[NameServer]>>,
     /// Command line of the engine that ran last: while it is stopped, its running containers keep
     /// their name servers.
     engine_command: String,
@@ -73,7 +74,7 @@ impl HostUpstreams {
     }
 
     /// Returns the upstreams in the order of the setting or file; empty if there are none.
-    pub(super) fn servers(&self) -> Arc<[IpAddr]> {
+    pub(super) fn servers(&self) -> Arc<[NameServer]> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.checked_at.is_none_or(|at| at.elapsed() >= POLL_INTERVAL) {
             known.checked_at = Some(Instant::now());
@@ -98,19 +99,21 @@ impl HostUpstreams {
 }
 
 /// Returns the servers in a resolv.conf except this resolver, which would ask itself.
-pub(super) fn servers_of(text: &str) -> Vec<IpAddr> {
+pub(super) fn servers_of(text: &str) -> Vec<NameServer> {
     let named = text.lines().filter_map(|line| {
         let mut words = line.split_whitespace();
-        (words.next()? == "nameserver").then(|| words.next()?.parse().ok())?
+        (words.next()? == "nameserver").then(|| NameServer::parse(words.next()?))?
     });
-    named.filter(|addr| is_upstream(*addr)).take(UPSTREAMS_MAX).collect()
+    named.filter(|server| is_upstream(server.address)).take(UPSTREAMS_MAX).collect()
 }
 
 /// Returns the name servers in the engine's settings; `None` if there are none.
-fn servers_of_engine(settings: &DnsConfig) -> Option<Arc<[IpAddr]>> {
-    let named = settings.nameservers.iter().filter_map(|text| text.parse().ok());
-    let servers: Arc<[IpAddr]> =
-        named.filter(|a| is_upstream(*a) && *a != ENGINE_RESOLVER).take(UPSTREAMS_MAX).collect();
+fn servers_of_engine(settings: &DnsConfig) -> Option<Arc<[NameServer]>> {
+    let named = settings.nameservers.iter().filter_map(|text| NameServer::parse(text));
+    let servers: Arc<[NameServer]> = named
+        .filter(|server| is_upstream(server.address) && server.address != ENGINE_RESOLVER)
+        .take(UPSTREAMS_MAX)
+        .collect();
     (!servers.is_empty()).then_some(servers)
 }
 
@@ -130,9 +133,12 @@ mod tests {
         let text = "# comment\n nameserver 192.0.2.1\nnameserver 169.254.77.53\nnameserver\n\
                     nameserver 0.0.0.0\nsearch a b\nnameserver nonsense\nnameserver ::1 # local\n\
                     nameservers 192.0.2.9\nnameserver 192.0.2.2\nnameserver 192.0.2.3\n";
-        let servers: Vec<_> = servers_of(text).iter().map(ToString::to_string).collect();
+        let servers: Vec<_> =
+            servers_of(text).iter().map(|server| server.address.to_string()).collect();
         assert_eq!(servers, ["192.0.2.1", "::1", "192.0.2.2"]);
         assert!(servers_of("").is_empty());
+        let link_local = NameServer::parse("fe80::53%eth0").unwrap();
+        assert_eq!(servers_of("nameserver fe80::53%eth0\n"), [link_local]);
     }
 
     #[test]
@@ -154,7 +160,7 @@ mod tests {
         }
         let files = UpstreamFiles { resolv_conf: nowhere, engine: Some(of_engine) };
         let upstreams = HostUpstreams::new(files);
-        let wanted: [IpAddr; 1] = ["192.0.2.5".parse().unwrap()];
+        let wanted = [NameServer::parse("192.0.2.5").unwrap()];
         assert_eq!(*upstreams.servers(), wanted);
         drop(engine.stdin.take());
         engine.wait().unwrap();
@@ -167,7 +173,7 @@ mod tests {
     fn dockers_resolver_is_no_upstream_in_the_engines_settings() {
         let nameservers = ["127.0.0.11", "192.0.2.1"].map(str::to_owned).into();
         let servers = servers_of_engine(&DnsConfig { nameservers, ..DnsConfig::default() });
-        assert_eq!(*servers.unwrap(), [IpAddr::from([192, 0, 2, 1])]);
+        assert_eq!(*servers.unwrap(), [NameServer::parse("192.0.2.1").unwrap()]);
     }
 
     #[test]
@@ -180,8 +186,8 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(20);
         for server in ["192.0.2.1", "192.0.2.77"] {
             fs::write(&path, format!("nameserver {server}\n")).unwrap();
-            let wanted: IpAddr = server.parse().unwrap();
-            while *file.servers() != [wanted] {
+            let wanted = [NameServer::parse(server).unwrap()];
+            while *file.servers() != wanted {
                 assert!(Instant::now() < deadline, "{server} is not seen");
                 std::thread::sleep(Duration::from_millis(20));
             }

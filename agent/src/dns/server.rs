@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 use super::answer::empty;
 use super::counters::Counters;
 use super::egress::EgressPolicy;
-use super::forward::Forwarder;
+use super::forward::{AdditionalAddresses, Forwarder};
 use super::message::{Query, Rcode};
 use super::peer_limit::{PeerLimit, PeerPermit};
 use super::resolv_conf::UpstreamFiles;
@@ -117,10 +117,12 @@ impl Server {
             self.counters.failed_lookups.note_failure(&client.task, query);
             return;
         }
-        let found = self
-            .forwarder
-            .reply(query, client.endpoint_index, client.upstreams_for(query), out)
-            .await;
+        let has_policy = self.policy.as_ref().is_some_and(|policy| policy.applies_to(client));
+        let additional =
+            if has_policy { AdditionalAddresses::Omit } else { AdditionalAddresses::Keep };
+        let upstreams = client.upstreams_for(query);
+        let found =
+            self.forwarder.reply(query, client.endpoint_index, upstreams, additional, out).await;
         if found.as_ref().is_some_and(|answer| answer.has_records()) {
             self.counters.failed_lookups.note_success(&client.task, query);
         } else {

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::fixture::{World, allow_many_sockets, query, text_of};
+use super::tcp::{CONNECTIONS_EACH_MAX, QUEUED_EACH_MAX};
 use super::{Resolver, Sockets, Table, UpstreamFiles};
 use crate::dns::server::Settings;
 
@@ -211,20 +212,36 @@ async fn a_connection_carries_several_queries_and_may_be_slow() {
 }
 
 #[tokio::test]
-async fn one_client_cannot_take_all_connections() {
+async fn connections_wait_in_a_bounded_queue_that_delays_no_other_client() {
+    allow_many_sockets();
     let bed = TestResolver::start(&[], 9);
     let mut held = Vec::new();
-    for _ in 0..16 {
+    for _ in 0..CONNECTIONS_EACH_MAX {
         let mut stream = bed.stream(FRONT).await;
         stream.write_all(&framed("web A")).await.unwrap();
         assert_eq!(read_reply(&mut stream).await, "NoError 10.0.1.2");
         held.push(stream);
+    }
+    let mut queued = Vec::new();
+    for _ in 0..QUEUED_EACH_MAX {
+        let mut stream = bed.stream(FRONT).await;
+        stream.write_all(&framed("web A")).await.unwrap();
+        queued.push(stream);
+        // The resolver shares this thread, and must accept before the backlog is full.
+        tokio::task::yield_now().await;
     }
     let mut more = bed.stream(FRONT).await;
     assert_eq!(timeout(TIMEOUT, more.read(&mut [0; 1])).await.unwrap().unwrap_or(0), 0);
     let mut other = bed.stream(BACK).await;
     other.write_all(&framed("db A")).await.unwrap();
     assert_eq!(read_reply(&mut other).await, "NoError 10.0.2.11");
+    assert!(queued[0].try_read(&mut [0; 1]).is_err(), "it has neither a reply nor an end");
+    drop(held);
+    let replies = queued.into_iter().map(|mut stream| async move { read_reply(&mut stream).await });
+    for reply in futures::future::join_all(replies).await {
+        assert_eq!(reply, "NoError 10.0.1.2");
+    }
+    assert_eq!(bed.resolver.counters().over_limit.get(), 1);
     bed.resolver.stop().await;
 }
 

@@ -1,4 +1,4 @@
-//! DNS over TCP, for replies too long for a datagram.
+//! DNS over TCP, for replies too long for a datagram and for clients with `options use-vc`.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -11,13 +11,20 @@ use tokio::time::timeout;
 
 use super::answer::{Verdict, answer};
 use super::message::Transport;
-use super::peer_limit::PeerLimit;
+use super::peer_limit::{PeerLimit, PeerPermit};
 use super::server::Server;
 
-/// Most connections; each takes a file descriptor of the daemon.
+/// Most connections that are served at a time.
 const CONNECTIONS_MAX: usize = 256;
-/// Most connections of a task.
-const CONNECTIONS_EACH_MAX: usize = 16;
+/// Most connections of a task that are served at a time.
+pub(super) const CONNECTIONS_EACH_MAX: usize = 64;
+/// Most connections that wait to be served; each takes a file descriptor of the daemon. They are
+/// accepted first, because the kernel's backlog would let one task delay all others.
+const QUEUED_MAX: usize = 1_024;
+/// Most connections of a task that wait to be served.
+pub(super) const QUEUED_EACH_MAX: usize = 256;
+/// Longest wait to be served; longer than `IDLE`, after which unused connections make room.
+const QUEUE_TIME: Duration = Duration::from_secs(15);
 /// Longest silence between two queries of a connection (RFC 7766: a few seconds).
 const IDLE: Duration = Duration::from_secs(10);
 /// Time limit for the rest of a started message, and for sending a reply.
@@ -28,6 +35,7 @@ const ACCEPT_REST: Duration = Duration::from_millis(100);
 /// Accepts connections until the server stops.
 pub(super) async fn serve(listener: TcpListener, server: Arc<Server>) {
     let connections = PeerLimit::new(CONNECTIONS_MAX, CONNECTIONS_EACH_MAX);
+    let queue = PeerLimit::new(QUEUED_MAX, QUEUED_EACH_MAX);
     loop {
         let (stream, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -39,17 +47,33 @@ pub(super) async fn serve(listener: TcpListener, server: Arc<Server>) {
         };
         let dns_client = dns_client_of(&server, peer);
         let Some(endpoint_index) = dns_client else { continue };
-        let Some(place) = connections.acquire(endpoint_index) else {
-            server.counters.over_limit.add(1);
-            continue;
-        };
         let shared = Arc::clone(&server);
-        server.spawn(async move {
-            // Errors here come from how clients close connections; no action is needed.
-            let _ = converse(stream, peer, &shared).await;
-            drop(place);
-        });
+        if let Some(place) = connections.acquire(endpoint_index) {
+            server.spawn(serve_connection(stream, peer, shared, place));
+        } else if let Some(place_in_queue) = queue.acquire(endpoint_index) {
+            let connections = Arc::clone(&connections);
+            server.spawn(async move {
+                let place = timeout(QUEUE_TIME, connections.wait_for_permit(endpoint_index)).await;
+                drop(place_in_queue);
+                match place {
+                    Ok(place) => serve_connection(stream, peer, shared, place).await,
+                    Err(_) => shared.counters.over_limit.add(1),
+                }
+            });
+        } else {
+            server.counters.over_limit.add(1);
+        }
     }
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    peer: SocketAddr,
+    server: Arc<Server>,
+    _place: PeerPermit<u32>,
+) {
+    // Errors here come from how clients close connections; no action is needed.
+    let _ = converse(stream, peer, &server).await;
 }
 
 fn dns_client_of(server: &Server, peer: SocketAddr) -> Option<u32> {

@@ -44,6 +44,10 @@ pub struct Lookups {
 
 #[async_trait]
 impl EgressPolicy for Lookups {
+    fn applies_to(&self, client: &DnsClient) -> bool {
+        self.with_policy(client, |_, _| ()).is_some()
+    }
+
     async fn refuses(&self, client: &DnsClient, name: &[u8]) -> bool {
         self.objects(client, name, Mode::Enforce).await
     }

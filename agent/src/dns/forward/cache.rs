@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hickory_proto::op::{Message, ResponseCode};
-use hickory_proto::rr::{RData, RecordType};
-
-use crate::dns::forward::question::{Question, UpstreamAnswer};
+use super::question::Question;
+use super::upstream_answer::{Section, UpstreamAnswer};
+use crate::dns::message::{Rcode, SOA};
 
 /// Most answers in the cache.
 const ENTRIES_MAX: usize = 4_096;
-/// Most bytes of all cached answers together, in wire format.
+/// Most bytes of all cached answers together.
 const BYTES_MAX: usize = 4 << 20;
 /// Most bytes of a cached answer, so that a few huge answers do not drive out the rest.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
@@ -39,13 +38,13 @@ impl Cache {
 
     /// Stores an answer for its lifetime; entries that expire soonest make room.
     pub(super) fn put(&mut self, question: &Arc<Question>, found: &Arc<UpstreamAnswer>) {
-        let Some(life) = life_of(&found.message, question.kind) else { return };
-        if life.is_zero() || found.size > ENTRY_BYTES_MAX {
+        let Some(life) = life_of(found, question.content.kind) else { return };
+        if life.is_zero() || found.size() > ENTRY_BYTES_MAX {
             return;
         }
         let end = found.at + life;
         self.remove(question);
-        self.bytes += found.size;
+        self.bytes += found.size();
         self.ends.insert((end, Arc::clone(question)));
         self.entries.insert(Arc::clone(question), (end, Arc::clone(found)));
         while self.entries.len() > ENTRIES_MAX || self.bytes > BYTES_MAX {
@@ -56,30 +55,28 @@ impl Cache {
 
     fn remove(&mut self, question: &Arc<Question>) {
         if let Some((end, found)) = self.entries.remove(question) {
-            self.bytes -= found.size;
+            self.bytes -= found.size();
             self.ends.remove(&(end, Arc::clone(question)));
         }
     }
 }
 
 /// Returns how long an answer may be cached; `None` for errors and truncated messages.
-fn life_of(message: &Message, kind: u16) -> Option<Duration> {
-    let lasting = [ResponseCode::NoError, ResponseCode::NXDomain];
-    if message.metadata.truncation || !lasting.contains(&message.metadata.response_code) {
+fn life_of(found: &UpstreamAnswer, kind: u16) -> Option<Duration> {
+    let is_good = found.has_code(Rcode::Good);
+    if found.is_truncated || !(is_good || found.has_code(Rcode::NoSuchName)) {
         return None;
     }
-    let shortest = message.answers.iter().map(|record| record.ttl).min();
-    let has_it = message.answers.iter().any(|r| r.record_type() == RecordType::from(kind));
+    let shortest = found.section(Section::Answer).map(|record| record.ttl).min();
     let positive = shortest.map(|ttl| Duration::from_secs(ttl.into()).min(LIFE_MAX));
-    if has_it && message.metadata.response_code == ResponseCode::NoError {
+    if is_good && found.section(Section::Answer).any(|record| record.kind == kind) {
         return positive;
     }
     // A negative answer lasts as long as the zone's SOA record says (RFC 2308), and no longer than
     // the CNAME records that lead to the name.
-    let negative = message.authorities.iter().find_map(|record| {
-        let RData::SOA(soa) = &record.data else { return None };
-        Some(record.ttl.min(soa.minimum))
-    })?;
+    let soa = found.section(Section::Authority).find(|record| record.kind == SOA)?;
+    let minimum = u32::from_be_bytes(*found.data_of(soa).last_chunk()?);
+    let negative = soa.ttl.min(minimum);
     let negative = Duration::from_secs(negative.into()).min(NEGATIVE_LIFE_MAX);
     Some(positive.map_or(negative, |positive| positive.min(negative)))
 }

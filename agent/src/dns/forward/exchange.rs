@@ -1,61 +1,62 @@
-//! Sends a question to an upstream: by UDP from a new port, then by TCP if the reply is truncated.
+//! Sends a query to one upstream, from a new port and by the transport that the client has used.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::{Name, RecordType};
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::{TcpSocket, UdpSocket};
 use tokio::time::timeout;
 
-use crate::dns::forward::question::{Question, UpstreamAnswer, random_id};
-use crate::dns::message::UDP_MAX;
-use crate::dns::name::labels;
+use super::question::{Content, Destination, Route, random_id};
+use super::upstream_answer::UpstreamAnswer;
+use crate::dns::message::Transport;
 use crate::netlink::netns;
 
 /// Time without a reply after which a datagram is sent again.
 const RESEND: Duration = Duration::from_secs(1);
+/// Time limit for fetching the whole of a truncated answer.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest reply accepted by UDP, in bytes; upstreams are told a smaller size.
 const DATAGRAM_MAX: usize = 4_096;
 
 /// Asks an upstream and waits for the reply; the caller sets the deadline.
 ///
 /// # Errors
-/// The upstream cannot be reached, or its reply cannot be read.
-pub(super) async fn ask(question: &Question, server: IpAddr) -> io::Result<UpstreamAnswer> {
-    let id = random_id();
-    let packet = encode(question, id)?;
-    let to = SocketAddr::new(server, question.ports.udp);
-    if let Some(found) = by_udp(question, to, id, &packet).await? {
+/// The upstream cannot be reached, or sends something else than the reply by TCP.
+pub(super) async fn ask(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
+    if to.route.transport == Transport::Tcp {
+        return by_tcp(content, to).await;
+    }
+    let found = by_udp(content, to).await?;
+    if !found.is_truncated {
         return Ok(found);
     }
-    by_tcp(question, SocketAddr::new(server, question.ports.tcp), id, &packet).await
+    // Many servers truncate to no records at all, and musl before 1.2.4 does not retry by TCP.
+    // With the whole answer, such a client gets as many records as fit.
+    match timeout(COMPLETION_TIMEOUT, by_tcp(content, to)).await {
+        Ok(Ok(whole)) if !whole.is_failure() => Ok(whole),
+        _ => Ok(found),
+    }
 }
 
-/// Returns the reply, or `None` if the answer is too long for a datagram.
-async fn by_udp(
-    question: &Question,
-    to: SocketAddr,
-    id: u16,
-    packet: &[u8],
-) -> io::Result<Option<UpstreamAnswer>> {
-    let socket = open(question, to, Type::DGRAM).await?;
+async fn by_udp(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
+    let address = to.server.socket_address(to.route.ports.udp)?;
+    let socket = open(&to.route, address, Type::DGRAM).await?;
     let socket = UdpSocket::from_std(socket.into())?;
     // A connected socket receives only this upstream's datagrams, and reports a closed port.
-    socket.connect(to).await?;
+    socket.connect(address).await?;
+    let id = random_id();
+    let query = content.encode(id);
     loop {
-        socket.send(packet).await?;
+        socket.send(&query).await?;
         let sent = Instant::now();
         while let Some(left) = RESEND.checked_sub(sent.elapsed()) {
             let Ok(received) = timeout(left, receive(&socket)).await else { break };
-            match accept(question, id, &received?) {
-                MatchResult::Reply(found) if found.message.metadata.truncation => return Ok(None),
-                MatchResult::Reply(found) => return Ok(Some(*found)),
-                MatchResult::Unreadable => return Ok(None),
-                MatchResult::Foreign => {}
+            // Any other datagram is a late reply or a forged one.
+            if let Some(found) = UpstreamAnswer::read(&received?, content, id) {
+                return Ok(found);
             }
         }
     }
@@ -65,7 +66,10 @@ async fn by_udp(
 /// wait long.
 async fn receive(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     loop {
-        socket.readable().await?;
+        // A closed port is reported as an error event, which does not make the socket readable.
+        if socket.ready(Interest::READABLE | Interest::ERROR).await?.is_error() {
+            return Err(socket.take_error()?.unwrap_or_else(|| io::ErrorKind::Other.into()));
+        }
         let mut bytes = vec![0; DATAGRAM_MAX];
         match socket.try_recv(&mut bytes) {
             Ok(length) => {
@@ -78,92 +82,28 @@ async fn receive(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     }
 }
 
-async fn by_tcp(
-    question: &Question,
-    to: SocketAddr,
-    id: u16,
-    packet: &[u8],
-) -> io::Result<UpstreamAnswer> {
-    let socket = open(question, to, Type::STREAM).await?;
-    let mut stream = TcpSocket::from_std_stream(socket.into()).connect(to).await?;
-    let length = u16::try_from(packet.len()).map_err(io::Error::other)?;
-    stream.write_all(&[&length.to_be_bytes()[..], packet].concat()).await?;
+async fn by_tcp(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
+    let address = to.server.socket_address(to.route.ports.tcp)?;
+    let socket = open(&to.route, address, Type::STREAM).await?;
+    let mut stream = TcpSocket::from_std_stream(socket.into()).connect(address).await?;
+    let id = random_id();
+    let query = content.encode(id);
+    let length = u16::try_from(query.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&length.to_be_bytes()[..], &query].concat()).await?;
     let mut reply = vec![0; usize::from(stream.read_u16().await?)];
     stream.read_exact(&mut reply).await?;
-    match accept(question, id, &reply) {
-        MatchResult::Reply(found) => Ok(*found),
-        MatchResult::Unreadable | MatchResult::Foreign => Err(io::ErrorKind::InvalidData.into()),
-    }
+    UpstreamAnswer::read(&reply, content, id).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
 /// Opens a socket in the network namespace from which the question is asked.
-async fn open(question: &Question, to: SocketAddr, kind: Type) -> io::Result<Socket> {
+async fn open(route: &Route, to: SocketAddr, kind: Type) -> io::Result<Socket> {
     let make = move || {
         let protocol = if kind == Type::DGRAM { Protocol::UDP } else { Protocol::TCP };
         let socket = Socket::new(Domain::for_address(to), kind, Some(protocol))?;
         socket.set_nonblocking(true)?;
         Ok(socket)
     };
-    let Some(sandbox) = question.sandbox.clone() else { return make() };
+    let Some(sandbox) = route.sandbox.clone() else { return make() };
     let joined = tokio::task::spawn_blocking(move || netns::inside(&sandbox, make)).await;
     joined.map_err(io::Error::other)?
-}
-
-fn encode(question: &Question, id: u16) -> io::Result<Vec<u8>> {
-    let mut message = Message::new(id, MessageType::Query, OpCode::Query);
-    message.metadata.recursion_desired = question.recursion_desired;
-    message.metadata.checking_disabled = question.checking_disabled;
-    let asked = question_of(&question.name, question.kind);
-    message.add_query(asked.ok_or(io::ErrorKind::InvalidInput)?);
-    if let Some(dnssec_ok) = question.edns {
-        let mut edns = Edns::new();
-        edns.set_max_payload(UDP_MAX).set_dnssec_ok(dnssec_ok);
-        message.set_edns(edns);
-    }
-    message.to_vec().map_err(io::Error::other)
-}
-
-/// Returns the question for a name in wire format; `None` if the name is malformed.
-pub(super) fn question_of(name: &[u8], kind: u16) -> Option<Query> {
-    let mut name = Name::from_labels(labels(name)).ok()?;
-    name.set_fqdn(true);
-    Some(Query::query(name, RecordType::from(kind)))
-}
-
-/// Result of matching a received message with the question.
-enum MatchResult {
-    Reply(Box<UpstreamAnswer>),
-    /// The reply to the question, but unreadable because it was cut off.
-    Unreadable,
-    /// A late reply, or a forged one.
-    Foreign,
-}
-
-fn accept(question: &Question, id: u16, bytes: &[u8]) -> MatchResult {
-    if bytes.get(..2) != Some(&id.to_be_bytes()[..]) {
-        return MatchResult::Foreign;
-    }
-    let Ok(message) = Message::from_vec(bytes) else { return MatchResult::Unreadable };
-    let metadata = &message.metadata;
-    let refused = message.queries.is_empty() && metadata.response_code != ResponseCode::NoError;
-    let same = message.queries.len() == 1
-        && message.queries.first() == question_of(&question.name, question.kind).as_ref();
-    if metadata.message_type != MessageType::Response || !(same || refused) {
-        return MatchResult::Foreign;
-    }
-    MatchResult::Reply(Box::new(UpstreamAnswer {
-        size: bytes.len(),
-        message,
-        at: Instant::now(),
-        admitted: 0.into(),
-    }))
-}
-
-/// Returns the message if it would be accepted as the reply.
-#[cfg(test)]
-pub(super) fn accepted(question: &Question, id: u16, bytes: &[u8]) -> Option<UpstreamAnswer> {
-    match accept(question, id, bytes) {
-        MatchResult::Reply(found) => Some(*found),
-        MatchResult::Unreadable | MatchResult::Foreign => None,
-    }
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use futures::future::{AbortHandle, BoxFuture, Shared, abortable};
 
-use super::question::{Question, UpstreamAnswer};
+use super::question::Question;
+use super::upstream_answer::UpstreamAnswer;
 
 /// Most different questions of a task at a time, as in Docker.
 pub(super) const QUESTIONS_EACH_MAX: usize = 1_024;

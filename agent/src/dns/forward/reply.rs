@@ -1,46 +1,91 @@
-//! Pure: answer of an upstream → reply to a client.
+//! Answer of an upstream → reply to a client.
+//!
+//! The reply is a copy of the upstream's bytes. Records never move, because compressed names point
+//! to earlier positions; a reply that is too long loses records at its end.
 
-use hickory_proto::op::{Message, OpCode};
-use hickory_proto::rr::Record;
-use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder};
+use super::upstream_answer::{Record, Section, UpstreamAnswer};
+use crate::dns::message::{
+    HEADER, OPT, OPT_TYPE, Query, RECURSION_DESIRED, Rcode, TRUNCATED, append_edns,
+};
 
-use super::exchange::question_of;
-use crate::dns::forward::question::UpstreamAnswer;
-use crate::dns::message::{OPT, Query, Rcode, append_edns};
-
-/// Writes the reply: the client's question, record lifetimes reduced by the age of the cached
-/// answer, at most as long as the client accepts. `None` if the reply cannot be written.
-pub(super) fn write(query: &Query, found: &UpstreamAnswer, out: &mut Vec<u8>) -> Option<()> {
-    let code = found.message.metadata.response_code;
-    // Extended codes need EDNS and concern only the upstream and this resolver.
-    if code.high() != 0 {
-        return None;
-    }
-    let age = u32::try_from(found.at.elapsed().as_secs()).unwrap_or(u32::MAX);
-    let mut reply = Message::response(query.id(), OpCode::Query);
-    reply.metadata.recursion_desired = query.recursion_desired();
-    reply.metadata.checking_disabled = query.checking_disabled();
-    reply.metadata.recursion_available = true;
-    reply.metadata.authentic_data = found.message.metadata.authentic_data;
-    reply.metadata.response_code = code;
-    reply.add_query(question_of(query.asked(), query.kind)?);
-    let aged = |record: &Record| {
-        let mut record = record.clone();
-        record.ttl = record.ttl.saturating_sub(age);
-        record
-    };
-    reply.answers = found.message.answers.iter().map(aged).collect();
-    // Authority records are left out of positive answers, unless the client checks signatures.
-    if reply.answers.is_empty() || query.edns.is_some_and(|edns| edns.dnssec_ok) {
-        reply.authorities = found.message.authorities.iter().map(aged).collect();
-    }
-    out.clear();
-    let room = query.limit() - if query.edns.is_some() { OPT } else { 0 };
-    let mut encoder = BinEncoder::new(out);
-    encoder.set_max_size(u16::try_from(room).ok()?);
-    reply.emit(&mut encoder).ok()?;
-    // The encoder leaves the beginning of a record that did not fit.
-    encoder.trim();
-    append_edns(query, Rcode::Good, out);
-    Some(())
+/// Whether a reply may have addresses in its additional section, such as those of SRV targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::dns) enum AdditionalAddresses {
+    Keep,
+    /// The client must look up each name, because its egress policy learns only from answers.
+    Omit,
 }
+
+/// Writes the reply, with the client's id and spelling of the name, TTLs reduced by the age of the
+/// answer, and addresses rotated by one place for each use.
+pub(super) fn write(
+    query: &Query,
+    found: &UpstreamAnswer,
+    additional: AdditionalAddresses,
+    out: &mut Vec<u8>,
+) {
+    out.clear();
+    out.extend_from_slice(&found.bytes);
+    out[..2].copy_from_slice(&query.id().to_be_bytes());
+    out[2] &= !RECURSION_DESIRED;
+    if query.recursion_desired() {
+        out[2] |= RECURSION_DESIRED;
+    }
+    out[HEADER..][..query.asked().len()].copy_from_slice(query.asked());
+    reduce_ttls(found, out);
+    rotate_addresses(query.kind, found, out);
+    let has_unwanted_addresses = additional == AdditionalAddresses::Omit
+        && found.section(Section::Additional).any(Record::is_address);
+    if found.is_truncated || has_unwanted_addresses || out.len() > query.limit() {
+        shorten(query, found, out);
+    }
+}
+
+fn reduce_ttls(found: &UpstreamAnswer, out: &mut [u8]) {
+    let age = u32::try_from(found.at.elapsed().as_secs()).unwrap_or(u32::MAX);
+    // The TTL field of an OPT record holds flags.
+    for record in found.records.iter().filter(|record| record.kind != OPT_TYPE) {
+        out[record.ttl_position()].copy_from_slice(&record.ttl.saturating_sub(age).to_be_bytes());
+    }
+}
+
+/// Rotates the addresses that were asked for. They all belong to one name, the last in the chain of
+/// CNAME records, so only their data has to change places.
+fn rotate_addresses(kind: u16, found: &UpstreamAnswer, out: &mut [u8]) {
+    let addresses: Vec<&Record> = found
+        .section(Section::Answer)
+        .filter(|record| record.kind == kind && record.is_address())
+        .collect();
+    let Some(first) = found.count_use().checked_rem(addresses.len()) else { return };
+    for (place, source) in addresses.iter().zip(addresses.iter().cycle().skip(first)) {
+        out[place.data.clone()].copy_from_slice(found.data_of(source));
+    }
+}
+
+/// Removes the additional section, and further records until the client accepts the length.
+fn shorten(query: &Query, found: &UpstreamAnswer, out: &mut Vec<u8>) {
+    let room = query.limit() - if query.edns.is_some() { OPT } else { 0 };
+    let count_of = |section| found.section(section).count();
+    let answers = count_of(Section::Answer);
+    let wanted = answers + count_of(Section::Authority);
+    let fitting = found.records[..wanted].partition_point(|record| record.data.end <= room);
+    // A positive answer is complete without its authority section, unless the client checks
+    // signatures (RFC 2181, section 9).
+    let needs_authority = answers == 0 || query.edns.is_some_and(|edns| edns.dnssec_ok);
+    let needed = if needs_authority { wanted } else { answers };
+    let kept = &found.records[..if fitting == wanted { wanted } else { fitting.min(needed) }];
+    if found.is_truncated || kept.len() < needed {
+        out[2] |= TRUNCATED;
+    }
+    out.truncate(kept.last().map_or(found.question_end, |record| record.data.end));
+    for section in Section::ALL {
+        let count = kept.iter().filter(|record| record.section == section).count();
+        let count = u16::try_from(count).unwrap_or(u16::MAX);
+        out[section.count_position()].copy_from_slice(&count.to_be_bytes());
+    }
+    append_edns(query, Rcode::Good, out);
+}
+
+#[cfg(test)]
+#[path = "reply_tests.rs"]
+mod tests;

@@ -1,6 +1,6 @@
 //! Upstreams that lose, lie, stall and exaggerate, on real sockets.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -10,13 +10,14 @@ use hickory_proto::rr::{Name, RData, Record};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, UdpSocket};
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::dns::fixture::{allow_many_sockets, query, text_of};
 use crate::dns::forward::pending::QUESTIONS_MAX;
-use crate::dns::message::Transport;
+use crate::dns::message::{A, RESPONSE, Transport};
 
 /// Whose questions these are.
 const DNS_CLIENT: u32 = 1;
@@ -27,6 +28,10 @@ enum UpstreamBehaviour {
     /// Answers with its own address, which lives so many seconds.
     Answers(u32),
     Silent,
+    /// Needs 300 ms for names that begin with `slow`, and ignores those that begin with `ignored`.
+    Uneven,
+    /// Ignores datagrams.
+    OnlyTcp,
     LosesTheFirst,
     Says(ResponseCode),
     /// No such name, for so many seconds.
@@ -43,6 +48,8 @@ struct Upstream {
     addr: Ipv4Addr,
     port: u16,
     asked: Arc<AtomicUsize>,
+    /// Behaviour by UDP, which a test may change.
+    manner: watch::Sender<UpstreamBehaviour>,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -54,10 +61,11 @@ impl Upstream {
         let tcp = TcpListener::bind((addr, port)).await.unwrap();
         let asked = Arc::new(AtomicUsize::new(0));
         let tasks = TaskTracker::new();
-        let by_udp = tasks.spawn(serve_udp(udp, addr, manner, Arc::clone(&asked)));
         let by_tcp = tasks.spawn(serve_tcp(tcp, addr, manner));
+        let (manner, manners) = watch::channel(manner);
+        let by_udp = tasks.spawn(serve_udp(udp, addr, manners, Arc::clone(&asked)));
         let tasks = [by_udp, by_tcp].map(AbortOnDropHandle::new).into();
-        Self { addr, port, asked, _tasks: tasks }
+        Self { addr, port, asked, manner, _tasks: tasks }
     }
 
     fn asked(&self) -> usize {
@@ -68,7 +76,7 @@ impl Upstream {
 async fn serve_udp(
     socket: UdpSocket,
     addr: Ipv4Addr,
-    manner: UpstreamBehaviour,
+    manners: watch::Receiver<UpstreamBehaviour>,
     asked: Arc<AtomicUsize>,
 ) {
     let mut buffer = [0; 4_096];
@@ -76,9 +84,16 @@ async fn serve_udp(
         let (length, from) = socket.recv_from(&mut buffer).await.unwrap();
         let count = asked.fetch_add(1, Ordering::SeqCst);
         let message = Message::from_vec(&buffer[..length]).unwrap();
+        let manner = *manners.borrow();
         let reply = reply_of(&message, addr, manner);
+        let name = message.queries[0].name().to_ascii();
         match manner {
-            UpstreamBehaviour::Silent => {}
+            UpstreamBehaviour::Silent | UpstreamBehaviour::OnlyTcp => {}
+            UpstreamBehaviour::Uneven if name.starts_with("ignored") => {}
+            UpstreamBehaviour::Uneven if name.starts_with("slow") => {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+                socket.send_to(&reply.to_vec().unwrap(), from).await.unwrap();
+            }
             UpstreamBehaviour::LosesTheFirst if count == 0 => {}
             UpstreamBehaviour::Guessed => {
                 guess(&socket, &message, from).await;
@@ -93,6 +108,7 @@ async fn serve_udp(
                 socket.send_to(&bytes[..bytes.len() - 3], from).await.unwrap();
             }
             UpstreamBehaviour::Answers(_)
+            | UpstreamBehaviour::Uneven
             | UpstreamBehaviour::LosesTheFirst
             | UpstreamBehaviour::Says(_)
             | UpstreamBehaviour::Negative(_) => {
@@ -156,6 +172,8 @@ fn reply_of(message: &Message, addr: Ipv4Addr, manner: UpstreamBehaviour) -> Mes
             reply.add_answer(address(ttl));
         }
         UpstreamBehaviour::Silent
+        | UpstreamBehaviour::Uneven
+        | UpstreamBehaviour::OnlyTcp
         | UpstreamBehaviour::LosesTheFirst
         | UpstreamBehaviour::Guessed
         | UpstreamBehaviour::Cut => {
@@ -188,7 +206,7 @@ async fn ask_by(
 ) -> Vec<u8> {
     let query = Query::read(&query(text), transport).unwrap();
     let mut out = Vec::new();
-    forwarder.reply(&query, DNS_CLIENT, upstreams, &mut out).await;
+    forwarder.reply(&query, DNS_CLIENT, upstreams, AdditionalAddresses::Keep, &mut out).await;
     out
 }
 
@@ -239,15 +257,62 @@ async fn nxdomain_is_cached_for_the_soa_ttl() {
 }
 
 #[tokio::test]
-async fn a_silent_upstream_is_overtaken_and_asked_last_from_then_on() {
+async fn a_slow_answer_is_not_overtaken() {
     let (forwarder, servers, own) =
-        with(&[UpstreamBehaviour::Silent, UpstreamBehaviour::Answers(60)]).await;
-    assert_eq!(ask(&forwarder, &own, "a.example A").await, "NoError 127.0.77.2");
-    assert_eq!(servers[0].asked(), 1);
-    for name in ["b.example A", "c.example A", "d.example A"] {
-        assert_eq!(ask(&forwarder, &own, name).await, "NoError 127.0.77.2");
+        with(&[UpstreamBehaviour::Uneven, UpstreamBehaviour::Negative(300)]).await;
+    for name in ["slow.example A", "db.example A"] {
+        assert_eq!(ask(&forwarder, &own, name).await, "NoError 127.0.77.1");
     }
-    assert_eq!(servers[1].asked(), 4);
+    assert_eq!(servers[1].asked(), 0);
+}
+
+#[tokio::test]
+async fn an_ignored_name_does_not_mark_its_upstream_as_down() {
+    let (forwarder, servers, own) =
+        with(&[UpstreamBehaviour::Uneven, UpstreamBehaviour::Answers(60)]).await;
+    assert_eq!(ask(&forwarder, &own, "ignored.example A").await, "NoError 127.0.77.2");
+    let asked = servers[1].asked();
+    assert_eq!(ask(&forwarder, &own, "slow.example A").await, "NoError 127.0.77.1");
+    assert_eq!(servers[1].asked(), asked);
+}
+
+#[tokio::test]
+async fn a_dead_upstream_costs_one_timeout_and_its_recovery_is_noticed() {
+    let (forwarder, servers, own) =
+        with(&[UpstreamBehaviour::Silent, UpstreamBehaviour::Negative(300)]).await;
+    assert_eq!(ask(&forwarder, &own, "slow.example A").await, "NXDomain");
+    let start = Instant::now();
+    for name in ["b.example A", "c.example A", "d.example A"] {
+        assert_eq!(ask(&forwarder, &own, name).await, "NXDomain");
+    }
+    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
+    // Only a probe can notice the recovery, because no client asks in the meantime.
+    servers[0].manner.send_replace(UpstreamBehaviour::Uneven);
+    let ports = forwarder.upstream_ports;
+    let first = question::Destination {
+        server: IpAddr::from(servers[0].addr).into(),
+        route: Route { sandbox: None, ports, transport: Transport::Udp },
+    };
+    while forwarder.shared.liveness.is_down(&first) {
+        assert!(start.elapsed() < Duration::from_secs(20));
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert_eq!(ask(&forwarder, &own, "slow.example A").await, "NoError 127.0.77.1");
+}
+
+#[tokio::test]
+async fn the_third_upstream_answers_if_two_are_dead() {
+    let silent = UpstreamBehaviour::Silent;
+    let (forwarder, _servers, own) = with(&[silent, silent, UpstreamBehaviour::Answers(60)]).await;
+    assert_eq!(ask(&forwarder, &own, "example.com A").await, "NoError 127.0.77.3");
+}
+
+#[tokio::test]
+async fn a_query_by_tcp_is_forwarded_by_tcp() {
+    let (forwarder, servers, own) = with(&[UpstreamBehaviour::OnlyTcp]).await;
+    let reply = ask_by(&forwarder, &own, "example.com A", Transport::Tcp).await;
+    assert_eq!(text_of(&reply), "NoError 127.0.77.1");
+    assert_eq!(servers[0].asked(), 0);
 }
 
 #[tokio::test]
@@ -290,7 +355,7 @@ async fn an_upstream_that_fails_is_not_the_last_word_unless_all_do() {
     assert_eq!(ask(&forwarder, &own, "example.com A").await, "NoError 127.0.77.2");
     let refuses = UpstreamBehaviour::Says(ResponseCode::Refused);
     let (forwarder, servers, own) = with(&[fails, refuses]).await;
-    assert_eq!(ask(&forwarder, &own, "example.com A").await, "Refused");
+    assert_eq!(ask(&forwarder, &own, "example.com A").await, "ServFail");
     assert_eq!(servers.iter().map(Upstream::asked).collect::<Vec<_>>(), [1, 1]);
 }
 
@@ -347,7 +412,15 @@ async fn different_questions_at_a_time_are_bounded_and_given_up_in_time() {
     let texts: Vec<_> = (0..QUESTIONS_MAX).map(|n| format!("n{n}.example A")).collect();
     let ask_as = async |dns_client: usize, text: &str| {
         let (query, mut out) = (Query::read(&query(text), Transport::Udp).unwrap(), Vec::new());
-        forwarder.reply(&query, dns_client.try_into().unwrap(), &own, &mut out).await;
+        forwarder
+            .reply(
+                &query,
+                dns_client.try_into().unwrap(),
+                &own,
+                AdditionalAddresses::Keep,
+                &mut out,
+            )
+            .await;
         text_of(&out)
     };
     let dns_clients = [0, 1, 0, 2].into_iter().cycle();
@@ -379,20 +452,17 @@ async fn a_question_that_nobody_waits_for_any_more_gives_its_place_back() {
 }
 
 fn kept(name: &str, size: usize, ttl: u32, at: Instant) -> (Arc<Question>, Arc<UpstreamAnswer>) {
-    let question = Question {
-        recursion_desired: true,
-        servers: Arc::new([]),
-        sandbox: None,
-        name: name.as_bytes().into(),
-        kind: 1,
-        edns: None,
-        checking_disabled: false,
-        ports: Ports { udp: 53, tcp: 53 },
-    };
-    let mut message = Message::query().into_response();
-    let data = RData::A(AData(Ipv4Addr::LOCALHOST));
-    message.add_answer(Record::from_rdata(Name::root(), ttl, data));
-    (Arc::new(question), Arc::new(UpstreamAnswer { message, size, at, admitted: 0.into() }))
+    let content = Content { name: name.as_bytes().into(), kind: A, ..Content::default() };
+    let mut bytes = content.encode(0);
+    bytes[2] |= RESPONSE;
+    bytes[7] = 1;
+    let length = u16::try_from(size).unwrap().to_be_bytes();
+    bytes.extend([&[0, 0, 1, 0, 1][..], &ttl.to_be_bytes(), &length, &vec![0; size]].concat());
+    let mut found = UpstreamAnswer::read(&bytes, &content, 0).unwrap();
+    found.at = at;
+    let ports = Ports { udp: 53, tcp: 53 };
+    let route = Route { sandbox: None, ports, transport: Transport::Udp };
+    (Arc::new(Question { content, servers: Arc::new([]), route }), Arc::new(found))
 }
 
 #[test]
@@ -402,7 +472,7 @@ fn the_cache_is_bounded_and_what_ends_first_goes_first() {
     let (brief, found) = kept("brief", 1_000, 1, start);
     cache.put(&brief, &found);
     for number in 0..5_000 {
-        let (question, found) = kept(&number.to_string(), 1_000, 60 + number, start);
+        let (question, found) = kept(&number.to_string(), 950, 60 + number, start);
         cache.put(&question, &found);
     }
     assert!(cache.get(&brief, start).is_none());
@@ -424,12 +494,11 @@ proptest! {
         kind in any::<u16>(),
     ) {
         let (question, _) = kept("\x03web", 0, 0, Instant::now());
-        let question = Question { kind, ..Question::clone(&question) };
-        let mut reply = vec![0x12, 0x34, 0x81, 0x80];
-        reply.extend(&bytes);
-        if let Some(found) = exchange::accepted(&question, 0x1234, &reply) {
-            let mut cache = Cache::default();
-            cache.put(&Arc::new(question), &Arc::new(found));
-        }
+        let mut question = Question::clone(&question);
+        question.content.kind = kind;
+        let header = [0x12, 0x34, 0x81, 0x80, 0, 1, 0, 1, 0, 1, 0, 0];
+        let reply = [&header[..], &question.content.question_section(), &bytes].concat();
+        let found = UpstreamAnswer::read(&reply, &question.content, 0x1234).unwrap();
+        Cache::default().put(&Arc::new(question), &Arc::new(found));
     }
 }
