@@ -13,5 +13,6 @@ pub(super) const CASES: &[Case] = &[
     full("same_as_docker_for_container_fields", OwnLab(differential::container_fields)).on(&[V28]),
     full("same_as_docker_for_lifecycles", OwnLab(differential::lifecycles)).on(&[V28]),
     full("same_as_docker_for_host_profiles", OwnLab(differential::host_profiles)).on(&[V28]),
+    full("same_as_docker_for_external_names", OwnLab(differential::external_names)).on(&[V28]).timed(),
     full("same_as_docker_for_combinations", OwnLab(differential::combinations)).on(&[V28]).timed(),
 ];

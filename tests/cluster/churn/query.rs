@@ -28,22 +28,13 @@ pub(crate) fn question_for(name: &str, kind: u16) -> Vec<u8> {
 /// Returns the response code and the addresses of an answer; `None` if it cannot be read.
 pub(crate) fn addresses(answer: &[u8]) -> Option<(String, Vec<IpAddr>)> {
     let code = answer.get(3)? & 0x0f;
-    let [questions, answers] = [4, 6].map(|at| number(answer, at));
-    let mut at = 12;
-    for _ in 0..questions? {
-        at = after_name(answer, at)? + 4;
-    }
     let mut found = Vec::new();
-    for _ in 0..answers? {
-        at = after_name(answer, at)?;
-        let length = usize::from(number(answer, at + 8)?);
-        let data = answer.get(at + 10..at + 10 + length)?;
-        match number(answer, at)? {
+    for (kind, data) in answers(answer)? {
+        match kind {
             TYPE_A => found.push(<[u8; 4]>::try_from(data).ok()?.into()),
             TYPE_AAAA => found.push(<[u8; 16]>::try_from(data).ok()?.into()),
             _ => {}
         }
-        at += 10 + length;
     }
     let code = match code {
         0 => "ok".to_owned(),
@@ -51,6 +42,23 @@ pub(crate) fn addresses(answer: &[u8]) -> Option<(String, Vec<IpAddr>)> {
         other => other.to_string(),
     };
     Some((code, found))
+}
+
+/// Returns type and data of the records in the answer section; `None` if they cannot be read.
+pub(crate) fn answers(reply: &[u8]) -> Option<Vec<(u16, &[u8])>> {
+    let [questions, answers] = [4, 6].map(|at| number(reply, at));
+    let mut at = 12;
+    for _ in 0..questions? {
+        at = after_name(reply, at)? + 4;
+    }
+    let mut records = Vec::new();
+    for _ in 0..answers? {
+        at = after_name(reply, at)?;
+        let length = usize::from(number(reply, at + 8)?);
+        records.push((number(reply, at)?, reply.get(at + 10..at + 10 + length)?));
+        at += 10 + length;
+    }
+    Some(records)
 }
 
 /// Returns the name that a query asks for.

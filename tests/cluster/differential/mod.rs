@@ -11,6 +11,7 @@ mod facts;
 mod known;
 mod lifecycle;
 mod mesh;
+mod name_servers;
 mod pair;
 mod profiles;
 mod specs;
@@ -49,6 +50,10 @@ pub(crate) fn host_profiles(engine: Engine) {
 
 pub(crate) fn lifecycles(engine: Engine) {
     Pair::judge(engine, "life", lifecycle::run);
+}
+
+pub(crate) fn external_names(engine: Engine) {
+    Pair::judge(engine, "dns", name_servers::run);
 }
 
 pub(crate) fn combinations(engine: Engine) {
