@@ -22,7 +22,6 @@ use crate::netlink::sock_diag::SockDiag;
 /// # Errors
 /// `Sockets` if the kernel cannot list sockets; `Maps`.
 pub(super) fn of(evidence: &Evidence, ports: &[NodePort]) -> Result<Vec<PortOwner>, DebugError> {
-    // Listeners are read before the map, because a placeholder may be bound at any moment.
     let mut listeners =
         SockDiag::open().and_then(|diag| diag.listeners()).map_err(DebugError::Sockets)?;
     listeners.retain(|listener| !is_host_alias(listener.address));

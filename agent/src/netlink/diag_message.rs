@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use swarmnet_ebpf::abi::PLACEHOLDER_MARK;
 use swarmnet_ebpf::alias::host_alias;
 
 use super::attributes;
@@ -31,6 +32,7 @@ const INODE_IN_ANSWER: usize = 68;
 const INTERFACE_IN_ID: usize = 36;
 const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
+const INET_DIAG_MARK: u16 = 15;
 /// Offset of `idiag_ext`, which has a bit for each wanted attribute.
 const EXTENSIONS_IN_REQUEST: usize = 2;
 // Offsets in `struct tcp_info`.
@@ -273,6 +275,12 @@ pub fn local_port(body: &[u8]) -> Option<u16> {
     array(body, ID_IN_ANSWER).map(u16::from_be_bytes)
 }
 
+/// True for a placeholder socket of swarmnet, whichever process has it open. The kernel reports marks only to
+/// callers with `CAP_NET_ADMIN`.
+pub fn is_placeholder(body: &[u8]) -> bool {
+    attribute(body, INET_DIAG_MARK).is_some_and(|mark| mark == PLACEHOLDER_MARK.to_ne_bytes())
+}
+
 /// True if an IPv6 socket also receives IPv4 packets, by the attribute `INET_DIAG_SKV6ONLY`.
 fn takes_ipv4(body: &[u8]) -> bool {
     attribute(body, INET_DIAG_SKV6ONLY).is_none_or(|value| value.first() == Some(&0))
@@ -356,6 +364,17 @@ mod tests {
         let own = Ipv4Addr::new(10, 0, 0, 1);
         assert_eq!(read(own.to_ipv6_mapped(), None), Some(Listener { address: own, ..all }));
         assert_eq!(read(Ipv6Addr::LOCALHOST, None), by_alias(Ipv6Addr::LOCALHOST));
+    }
+
+    #[test]
+    fn only_our_mark_makes_a_placeholder() {
+        let unmarked = bound(Ipv6Addr::UNSPECIFIED, None);
+        let marked = |mark: u32| {
+            [unmarked.clone(), attributes::attribute(INET_DIAG_MARK, &mark.to_ne_bytes())].concat()
+        };
+        assert!(is_placeholder(&marked(PLACEHOLDER_MARK)));
+        assert!(!is_placeholder(&marked(1)));
+        assert!(!is_placeholder(&unmarked));
     }
 
     #[test]

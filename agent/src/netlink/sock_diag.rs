@@ -17,6 +17,7 @@ use nix::sys::time::{TimeVal, TimeValLike};
 
 use super::diag_message::{
     self, AF_INET, AF_INET6, DiagMessage, Listener, TCP, TcpConnection, TcpInfo, UDP, UdpSocket,
+    is_placeholder,
 };
 use super::{CALL_TIMEOUT, netns};
 
@@ -75,25 +76,40 @@ impl SockDiag {
         self.of_both_families(diag_message::dump_tcp_infos, diag_message::tcp_info)
     }
 
-    /// Returns the sockets that receive IPv4 packets to a port.
+    /// Returns the sockets that receive IPv4 packets to a port, without placeholders.
     ///
     /// # Errors
     /// The kernel refused, for example because it cannot list sockets of a protocol.
     pub fn listeners(&self) -> io::Result<Vec<Listener>> {
         let of = |protocol| {
             let dump = move |family| diag_message::dump_listeners(family, protocol);
-            self.of_both_families(dump, move |body| diag_message::listener(body, protocol))
+            self.of_both_families(dump, move |body| {
+                diag_message::listener(body, protocol).filter(|_| !is_placeholder(body))
+            })
         };
         Ok([of(TCP)?, of(UDP)?].concat())
     }
 
-    /// Returns the ports on which TCP sockets listen, by either IP version.
+    /// Returns swarmnet's placeholder sockets of a protocol, in all processes.
+    ///
+    /// # Errors
+    /// As [`Self::listeners`].
+    pub fn placeholders(&self, protocol: u8) -> io::Result<Vec<Listener>> {
+        let dump = |family| diag_message::dump_listeners(family, protocol);
+        self.of_both_families(dump, |body| {
+            diag_message::listener(body, protocol).filter(|_| is_placeholder(body))
+        })
+    }
+
+    /// Returns the ports on which TCP sockets listen, by either IP version, without placeholders.
     ///
     /// # Errors
     /// The kernel refused, for example because it cannot list TCP sockets.
     pub fn tcp_ports(&self) -> io::Result<Vec<u16>> {
         let dump = |family| diag_message::dump_listeners(family, TCP);
-        self.of_both_families(dump, diag_message::local_port)
+        self.of_both_families(dump, |body| {
+            diag_message::local_port(body).filter(|_| !is_placeholder(body))
+        })
     }
 
     fn of_both_families<S>(

@@ -91,6 +91,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root; run by make test"]
     fn a_port_of_another_program_is_refused_until_it_is_free() {
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();
         let port = listener.local_addr().unwrap().port();

@@ -2,23 +2,37 @@
 //!
 //! The kernel answers a missed connection attempt with a reset, and another program that wants the
 //! port gets "address in use".
+//!
+//! A placeholder can outlive its descriptor: a child process has a copy between `fork` and `exec`, even if the
+//! daemon is killed meanwhile. Every placeholder therefore has [`PLACEHOLDER_MARK`] before it is bound, and
+//! [`SockDiag`] never lists a socket with this mark as a listener.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use nix::sys::stat::fstat;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use swarmnet_ebpf::abi::PLACEHOLDER_MARK;
 
 use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::diag_message::{TCP, UDP};
+use crate::netlink::sock_diag::SockDiag;
 
 /// Placeholder sockets of this node, by port and address.
 #[derive(Debug, Default)]
 pub struct Placeholders {
-    held: BTreeMap<PortAddress, Option<Socket>>,
+    held: BTreeMap<PortAddress, Hold>,
+}
+
+/// Means by which a port is held at an address.
+#[derive(Debug)]
+enum Hold {
+    Socket(#[cfg_attr(not(test), expect(dead_code, reason = "it only has to stay open"))] Socket),
+    /// A closed placeholder still has the port, in another process.
+    Predecessor,
+    /// The protocol has no placeholders.
+    Unneeded,
 }
 
 impl Placeholders {
@@ -29,7 +43,8 @@ impl Placeholders {
 
     /// Binds a placeholder to a port at an address. The kernel does not allow a socket for all
     /// addresses beside a socket for one address, so a placeholder of ours that is in the way is
-    /// closed first.
+    /// closed first. While a closed placeholder still has the port, the port counts as held, and
+    /// [`Self::replace_predecessors`] binds it later.
     ///
     /// # Errors
     /// Another program has the port.
@@ -40,14 +55,39 @@ impl Placeholders {
             self.let_go(in_the_way);
         }
         if let Entry::Vacant(place) = self.held.entry(at) {
-            let bound =
-                bind(at).or_else(|error| bind_beside_other_devices(at).map(Some).ok_or(error))?;
-            let socket = place.insert(bound).as_ref().filter(|_| at.protocol == TCP);
-            if let Some(Err(error)) = socket.map(show_as_listener) {
-                tracing::debug!(%error, %at, "the published port is missing among the listeners");
-            }
+            place.insert(match open(at) {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                    let is_ours = marked(at.protocol).iter().any(|other| overlap(*other, at));
+                    // A predecessor may have ended since the first attempt.
+                    if is_ours { Hold::Predecessor } else { open(at)? }
+                }
+                opened => opened?,
+            });
         }
         Ok(())
+    }
+
+    /// True if a port is held only by a closed placeholder in another process.
+    pub fn has_predecessors(&self) -> bool {
+        self.held.values().any(|hold| matches!(hold, Hold::Predecessor))
+    }
+
+    /// Binds the ports whose predecessors have ended. A port that cannot be bound is no longer held, so the next
+    /// plan tries again and reports the error.
+    pub fn replace_predecessors(&mut self) {
+        if !self.has_predecessors() {
+            return;
+        }
+        let alive = [marked(TCP), marked(UDP)].concat();
+        self.held.retain(|at, hold| {
+            if !matches!(hold, Hold::Predecessor) || alive.iter().any(|other| overlap(*other, *at))
+            {
+                return true;
+            }
+            let Ok(opened) = open(*at) else { return false };
+            *hold = opened;
+            true
+        });
     }
 
     /// True if we hold the port or could bind it at all addresses.
@@ -58,11 +98,7 @@ impl Placeholders {
 
     /// True if a placeholder has the port at this address. It could not have been bound after another socket there.
     pub fn overlaps(&self, at: PortAddress) -> bool {
-        self.of_port(at).any(|held| {
-            held.address == at.address
-                || held.address.is_unspecified()
-                || at.address.is_unspecified()
-        })
+        self.of_port(at).any(|held| overlap(held, at))
     }
 
     /// Returns the placeholders of a port, at all addresses.
@@ -77,12 +113,45 @@ impl Placeholders {
         self.held.remove(&at);
     }
 
-    /// Returns the inodes of the placeholders, which identify them in a list of all sockets.
-    pub fn inodes(&self) -> BTreeSet<u32> {
-        let sockets = self.held.values().flatten();
-        let inode = |socket| u32::try_from(fstat(socket).ok()?.st_ino).ok();
-        sockets.filter_map(inode).collect()
+    /// Returns another descriptor of a placeholder, as a child process has between `fork` and `exec`.
+    #[cfg(test)]
+    pub(crate) fn duplicate(&self, at: PortAddress) -> std::os::fd::OwnedFd {
+        let Hold::Socket(socket) = &self.held[&at] else { panic!("{at} has no socket") };
+        socket.try_clone().unwrap().into()
     }
+}
+
+/// True if two sockets would have the same port at a common address.
+fn overlap(first: PortAddress, second: PortAddress) -> bool {
+    let has_wildcard = first.address.is_unspecified() || second.address.is_unspecified();
+    (first.protocol, first.port) == (second.protocol, second.port)
+        && (has_wildcard || first.address == second.address)
+}
+
+/// Returns the placeholders of a protocol in all processes; none if the kernel cannot list sockets.
+fn marked(protocol: u8) -> Vec<PortAddress> {
+    let sockets = SockDiag::open().and_then(|diag| diag.placeholders(protocol)).unwrap_or_default();
+    sockets
+        .iter()
+        .map(|socket| PortAddress { protocol, address: socket.address, port: socket.port })
+        .collect()
+}
+
+fn open(at: PortAddress) -> io::Result<Hold> {
+    let bound = bind(at).or_else(|error| bind_beside_other_devices(at).map(Some).ok_or(error))?;
+    let Some(socket) = bound else { return Ok(Hold::Unneeded) };
+    if at.protocol == TCP
+        && let Err(error) = show_as_listener(&socket)
+    {
+        tracing::debug!(%error, %at, "the published port is missing among the listeners");
+    }
+    Ok(Hold::Socket(socket))
+}
+
+fn marked_socket(kind: Type, protocol: Protocol) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, kind, Some(protocol))?;
+    socket.set_mark(PLACEHOLDER_MARK)?;
+    Ok(socket)
 }
 
 /// Lets `ss -ltn` show the port, where installers look for a free one. The socket listens on an interface
@@ -97,9 +166,8 @@ fn bind_beside_other_devices(at: PortAddress) -> Option<Socket> {
     if at.protocol != TCP || at.address.is_unspecified() {
         return None;
     }
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
+    let socket = marked_socket(Type::STREAM, Protocol::TCP).ok()?;
     socket.bind_device(Some(super::HOST_PEER.as_bytes())).ok()?;
-    socket.set_mark(PLACEHOLDER_MARK).ok()?;
     socket.bind(&SocketAddrV4::new(at.address, at.port).into()).ok()?;
     Some(socket)
 }
@@ -111,7 +179,7 @@ fn bind(PortAddress { protocol, address, port }: PortAddress) -> io::Result<Opti
         UDP => (Type::DGRAM, Protocol::UDP),
         _ => return Ok(None),
     };
-    let socket = Socket::new(Domain::IPV4, kind, Some(number))?;
+    let socket = marked_socket(kind, number)?;
     if protocol == UDP {
         // No program reads datagrams from this socket, so its buffer is as small as the kernel
         // allows.
@@ -144,6 +212,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root; run by make test"]
     fn a_held_port_is_refused_to_others() {
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -152,13 +221,14 @@ mod tests {
         assert!(placeholders.hold(everywhere).is_err());
         drop(listener);
         placeholders.hold(everywhere).unwrap();
-        assert_eq!(placeholders.inodes().len(), 1);
+        assert_eq!(placeholders.held(), [everywhere].into());
         assert!(TcpListener::bind(("0.0.0.0", port)).is_err());
         placeholders.let_go(everywhere);
         TcpListener::bind(("0.0.0.0", port)).unwrap();
     }
 
     #[test]
+    #[ignore = "needs root; run by make test"]
     fn a_port_can_be_held_at_one_address_alone() {
         let other = TcpListener::bind("127.0.0.2:0").unwrap();
         let port = other.local_addr().unwrap().port();
@@ -171,6 +241,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root; run by make test"]
     fn closed_connections_of_a_program_that_is_gone_do_not_keep_its_port() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

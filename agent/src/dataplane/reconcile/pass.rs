@@ -26,6 +26,9 @@ pub struct PassResult {
     pub waits_for_sandbox: bool,
 }
 
+/// Pause between two attempts to bind a port that a closed placeholder still has.
+const PREDECESSOR_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 impl Reconciler {
     /// Reads the host and brings the kernel to the state that the view asks for. A newer view that
     /// comes meanwhile replaces `received`.
@@ -45,6 +48,9 @@ impl Reconciler {
 
     /// Returns the longest time between two readings of the host.
     pub(crate) fn host_read_interval(&self) -> Duration {
+        if self.ports.placeholders.has_predecessors() {
+            return PREDECESSOR_POLL_INTERVAL;
+        }
         // The host's monitors do not see the namespace of the encrypted tunnel.
         let is_quiet = self.programs.has_taken_over()
             && self.ports.port_owners.is_empty()

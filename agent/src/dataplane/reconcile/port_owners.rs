@@ -95,13 +95,15 @@ impl HostPorts {
         inputs.node_rules = Arc::clone(rules);
     }
 
-    /// Returns the listeners that may own ports. This leaves out the placeholders of this daemon,
-    /// and programs that came after the mesh: beside a placeholder, or while no daemon held the port.
+    /// Returns the listeners that may own ports. This leaves out programs that came after the mesh:
+    /// beside a placeholder, or while no daemon held the port. Unmarked placeholders of releases before 0.5
+    /// count among the latter.
     fn listeners(
         &mut self,
         published: &BTreeSet<PortId>,
         served: &BTreeSet<PortId>,
     ) -> Vec<Listener> {
+        self.placeholders.replace_predecessors();
         let mut listeners = listeners(&self.placeholders, published);
         if self.latecomers.is_none() {
             let id = |listener: &Listener| (listener.protocol, listener.port);
@@ -192,11 +194,7 @@ fn served_ports(kernel: &Kernel) -> BTreeSet<PortId> {
 /// Returns the listeners of this host without our placeholders.
 fn listeners(placeholders: &Placeholders, published: &BTreeSet<PortId>) -> Vec<Listener> {
     match SockDiag::open().and_then(|diag| diag.listeners()) {
-        Ok(mut listeners) => {
-            let own = placeholders.inodes();
-            listeners.retain(|listener| !own.contains(&listener.inode));
-            listeners
-        }
+        Ok(listeners) => listeners,
         Err(error) => {
             tracing::debug!(%error, "listeners cannot be listed (CONFIG_INET_TCP_DIAG, _UDP_DIAG)");
             let taken =
@@ -205,3 +203,7 @@ fn listeners(placeholders: &Placeholders, published: &BTreeSet<PortId>) -> Vec<L
         }
     }
 }
+
+#[cfg(test)]
+#[path = "port_owners_tests.rs"]
+mod tests;
