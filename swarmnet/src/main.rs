@@ -20,6 +20,7 @@ mod docker_socket;
 mod engine;
 mod files;
 mod migrate;
+mod network_managers;
 mod node;
 mod process;
 mod sockets;

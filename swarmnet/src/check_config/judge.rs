@@ -14,6 +14,7 @@ use swarmnet_model::diagnostics::health::{Alert, Severity};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 
 use super::firewall::Firewall;
+use super::network_managers::NetworkManagers;
 use crate::check_config::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
 use crate::docker_socket::SocketHolder;
 use crate::engine::{self, EngineState};
@@ -62,6 +63,7 @@ pub(super) struct MachineFacts {
     pub(super) will_forward_ipv6: bool,
     pub(super) taken: Vec<UsedPort>,
     pub(super) firewall: Firewall,
+    pub(super) network_managers: NetworkManagers,
     /// Device of the default route.
     pub(super) uplink: Option<Uplink>,
     pub(super) keeps_time: bool,
@@ -118,11 +120,11 @@ impl Finding {
         Self { mark, what: format!("{what}: {effect}"), remedy: remedy.clone() }
     }
 
-    fn good(what: impl Into<String>) -> Self {
+    pub(super) fn good(what: impl Into<String>) -> Self {
         Self { mark: CheckMark::Good, what: what.into(), remedy: String::new() }
     }
 
-    fn warning(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub(super) fn warning(what: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { mark: CheckMark::Warning, what: what.into(), remedy: remedy.into() }
     }
 
@@ -155,6 +157,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
         findings.extend(port_is_open(facts, (Protocol::Udp, facts.encryption_port)));
     }
     findings.extend(facts.firewall.lacks_zone().then(remedy));
+    findings.extend(facts.network_managers.findings());
     findings.extend(mtu(facts));
     findings.extend(facts.lacks_gpu_toolkit.then(gpu_toolkit));
     findings.push(clock(facts));

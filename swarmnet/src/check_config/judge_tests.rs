@@ -43,6 +43,7 @@ fn facts() -> MachineFacts {
         will_forward_ipv6: false,
         taken: Vec::new(),
         firewall: iptables(""),
+        network_managers: NetworkManagers::default(),
         uplink: Some(Uplink { name: "eth0".to_owned(), mtu: 1500 }),
         keeps_time: true,
         holder: Some(SocketHolder::Swarmnet),

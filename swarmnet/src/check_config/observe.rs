@@ -1,6 +1,6 @@
 //! Collects facts about the machine for `check-config`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::Path;
 
@@ -13,6 +13,7 @@ use swarmnet_agent::debug::tunnels::{self, Tunnel};
 use swarmnet_agent::floating::hook_alert;
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::netlink::family::Family;
+use swarmnet_agent::netlink::sock_diag::SockDiag;
 use swarmnet_agent::netlink::{Netlink, sysctl};
 use swarmnet_docker_client::Api;
 use swarmnet_model::Protocol;
@@ -21,12 +22,14 @@ use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 use super::firewall::{Firewall, Peer};
 use super::judge::{MachineFacts, Uplink, UsedPort};
 use super::kernel_options;
+use super::network_managers::NetworkManagers;
 use crate::check_config::preflight;
 use crate::config::Config;
 use crate::config::firewall_mode;
 use crate::docker_socket::DockerSocket;
 use crate::engine;
 use crate::engine::setup::EngineSetup;
+use crate::network_managers::interface_patterns;
 
 /// Files that exist while a time synchronisation program runs.
 const TIME_KEEPERS: [&str; 5] = [
@@ -58,7 +61,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
     // A running daemon holds the ports itself.
     let mut taken = if network.has_swarmnet { Vec::new() } else { taken(network.vxlan) };
     if !network.encrypts && UdpSocket::bind((Ipv4Addr::UNSPECIFIED, encryption_port)).is_err() {
-        let holder = socket_programs::find(Protocol::Udp, encryption_port);
+        let holder = port_holder(Protocol::Udp, encryption_port);
         taken.push(UsedPort { protocol: Protocol::Udp, port: encryption_port, holder });
     }
     let setup =
@@ -101,6 +104,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         will_forward_ipv6: will_forward_ipv6(config, &network.firewall),
         taken,
         firewall: network.firewall,
+        network_managers: NetworkManagers::observe(&network.own_interfaces),
         uplink: network.uplink,
         keeps_time: TIME_KEEPERS.iter().any(|path| Path::new(path).exists()),
         holder: DockerSocket::new(config).holder().ok().flatten(),
@@ -137,6 +141,8 @@ fn has_nftables_backend() -> bool {
 #[derive(Default)]
 struct NetworkFacts {
     has_swarmnet: bool,
+    /// Names of swarmnet's interfaces, by index.
+    own_interfaces: BTreeMap<u32, String>,
     encrypts: bool,
     /// VXLAN device of another program that has our port.
     vxlan: Option<String>,
@@ -155,7 +161,9 @@ impl NetworkFacts {
         // A host may have no default route.
         let way = way.ok().flatten();
         let device = way.and_then(|way| links.values().find(|link| link.index == way.ifindex));
+        let own = links.values().filter(|link| interface_patterns::is_own(&link.name));
         Ok(Self {
+            own_interfaces: own.map(|link| (link.index, link.name.clone())).collect(),
             has_swarmnet: links.contains_key(overlay::DEVICE),
             encrypts: links.contains_key(encryption::DEVICE),
             vxlan: overlay::other_vxlan(&links, DATA_PATH_PORT).map(str::to_owned),
@@ -180,6 +188,15 @@ async fn other_source(netlink: &Netlink, tunnels: &[Tunnel]) -> Option<(Ipv4Addr
     None
 }
 
+/// Returns a description of the program that has a port.
+fn port_holder(protocol: Protocol, port: u16) -> Option<String> {
+    let placeholders = SockDiag::open().and_then(|diag| diag.placeholders(protocol.number()));
+    if placeholders.is_ok_and(|sockets| sockets.iter().any(|socket| socket.port == port)) {
+        return Some("a service that publishes it".to_owned());
+    }
+    socket_programs::find(protocol, port)
+}
+
 /// Returns the ports of swarmnet that another program uses; `vxlan` is a device that has the data
 /// port.
 fn taken(vxlan: Option<String>) -> Vec<UsedPort> {
@@ -192,7 +209,7 @@ fn taken(vxlan: Option<String>) -> Vec<UsedPort> {
     let taken = |(protocol, port)| UsedPort {
         protocol,
         port,
-        holder: socket_programs::find(protocol, port)
+        holder: port_holder(protocol, port)
             .or_else(|| device.clone().filter(|_| port == DATA_PATH_PORT)),
     };
     control.into_iter().chain(data).map(taken).collect()

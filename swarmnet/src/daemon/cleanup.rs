@@ -14,6 +14,7 @@ use crate::config::Config;
 use crate::daemon::agents::{remove_from_engine, remove_task_files};
 use crate::daemon::{exec_records, start_plane};
 use crate::docker_socket::DockerSocket;
+use crate::network_managers;
 use crate::node::IdentityFiles;
 use crate::sockets::take_over_plugin;
 
@@ -31,6 +32,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let files = remove_task_files();
     let removed = plane.remove_all().await;
     plane.shutdown().await;
+    let manager_files = network_managers::remove_files();
     let released = docker_socket.remove();
     for socket in [&config.socket, &config.plugin_socket] {
         crate::files::remove(socket)?;
@@ -43,6 +45,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     removed.context("the data plane could not be removed entirely")?;
     files?;
+    manager_files.context("the files for network managers in /run could not be removed")?;
     released.context("the Docker Engine's socket could not be restored")?;
     if let Err(error) = engine {
         bail!(

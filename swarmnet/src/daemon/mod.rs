@@ -39,6 +39,7 @@ use crate::daemon::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
 use crate::migrate::NodeHandle;
+use crate::network_managers;
 use crate::node::Node;
 use crate::process::free_memory;
 use crate::process::supervisor::{self, notify};
@@ -68,6 +69,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let Sockets { plugin, api, api_at_end, resolver, of_tasks } = Sockets::open(&config)?;
     let docker_socket = DockerSocket::new(&config);
     docker_socket.start();
+    network_managers::provide_files();
     // Loading the BPF programs takes far more memory than an idle daemon keeps.
     let plane = free_memory::at_once(start_plane(&config, plugin, resolver)).await?;
     let stop = CancellationToken::new();
