@@ -14,6 +14,7 @@ use aya::programs::tc::{
 };
 use aya::programs::{ProgramError, SchedClassifier, TcAttachType, tc};
 
+use crate::foreign::{self, Obstacle};
 use crate::pin::Pins;
 use crate::program::{
     AttachKind, AttachMode, AttachedProgram, CGROUP_PROGRAMS, Dataplane, DataplaneError, Hook,
@@ -35,7 +36,8 @@ impl Dataplane {
     /// our program is the first tcx program. Returns the kind of attachment.
     ///
     /// # Errors
-    /// `Attach` or `Filter` if the kernel refuses, for example because the device is gone.
+    /// `Attach` or `Filter` if the kernel refuses, for example because the device is gone. `Attach`
+    /// if one of the [`Self::obstacles`] blocks the egress.
     pub fn attach(
         &self,
         hook: Hook,
@@ -58,10 +60,22 @@ impl Dataplane {
                 Err(source) => return Err(attach_error(hook.program(), ifname, source)),
             }
         }
+        if hook == Hook::UplinkEgress {
+            check_egress(ifindex).map_err(|source| attach_error(hook.program(), ifname, source))?;
+        }
         self.attach_clsact(hook, ifname)?;
         self.unpin_everywhere(&self.pins.link(hook, ifname))
             .map_err(|source| attach_error(hook.program(), ifname, source))?;
         Ok(AttachKind::Clsact)
+    }
+
+    /// Returns the qdiscs of other tools that cannot hold our programs, by interface index.
+    ///
+    /// # Errors
+    /// `Attach` if the qdiscs cannot be read.
+    pub fn obstacles(&self) -> Result<BTreeMap<u32, Obstacle>, DataplaneError> {
+        foreign::obstacles(self.mode)
+            .map_err(|source| attach_error("programs", "(listing)", source))
     }
 
     /// Detaches a program from a device; it is no error if the program or the device is gone.
@@ -101,7 +115,8 @@ impl Dataplane {
 
     /// Returns all attached programs: the pinned links, and the clsact filters of this namespace,
     /// also those of other versions. Links of devices that are gone are unpinned. So are links of
-    /// uplinks that have moved into a container, because they no longer belong to this host.
+    /// uplinks that have moved into a container, because they no longer belong to this host. An
+    /// egress program that an earlier version has put at the ingress is removed.
     ///
     /// # Errors
     /// `Attach` if pins or filters cannot be read.
@@ -128,15 +143,12 @@ impl Dataplane {
                     pin: Some(pin),
                 });
             }
-            let ours = clsact::list()?;
-            out.extend(ours.into_iter().filter(|f| Hook::of_program(&f.program).is_some()).map(
-                |filter| AttachedProgram {
-                    program: filter.program,
-                    ifindex: filter.ifindex,
-                    via: AttachKind::Clsact,
-                    pin: None,
-                },
-            ));
+            out.extend(clsact::list()?.into_iter().map(|filter| AttachedProgram {
+                program: filter.program,
+                ifindex: filter.ifindex,
+                via: AttachKind::Clsact,
+                pin: None,
+            }));
             Ok(out)
         };
         list().map_err(|source| attach_error("programs", "(listing)", source))
@@ -237,6 +249,17 @@ impl Dataplane {
         }
         let link = sys::link_create(program, dir.as_raw_fd().cast_unsigned(), attach_type, 0)?;
         sys::obj_pin(link.as_fd(), &pin)
+    }
+}
+
+/// Fails if the qdisc of a device cannot hold an egress filter. With the qdisc `ingress`, the kernel
+/// would accept the filter, and run it on incoming packets.
+fn check_egress(ifindex: u32) -> io::Result<()> {
+    match foreign::obstacles(AttachMode::Clsact)?.get(&ifindex) {
+        Some(obstacle) => {
+            Err(io::Error::new(io::ErrorKind::Unsupported, format!("the device has {obstacle}")))
+        }
+        None => Ok(()),
     }
 }
 

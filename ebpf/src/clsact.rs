@@ -1,4 +1,4 @@
-//! Lists and removes our clsact filters over rtnetlink; aya has no call for the list.
+//! Lists qdiscs and tc filters, and removes our filters, over rtnetlink; aya has no call for the lists.
 
 use std::io;
 
@@ -10,15 +10,73 @@ use nix::sys::socket::{setsockopt, sockopt};
 use nix::sys::time::TimeVal;
 use rtnetlink::packet_core::{
     NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_ALIGNTO, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer,
-    NetlinkMessage, Parseable as _,
+    NetlinkMessage, NlasIterator, Parseable as _,
 };
 use rtnetlink::sys::Socket;
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
+
+use crate::program::Hook;
 
 const INGRESS: TcHandle = TcHandle { minor: TcHandle::MIN_INGRESS, ..TcHandle::CLSACT };
 const EGRESS: TcHandle = TcHandle { minor: TcHandle::MIN_EGRESS, ..TcHandle::CLSACT };
 const DATAGRAM_BYTES_MAX: usize = 64 << 10;
 const TIMEOUT: TimeVal = TimeVal::new(5, 0);
+/// Length of `struct tcmsg`, and the types of the attributes that follow it (linux/rtnetlink.h).
+const HEADER_BYTES: usize = 20;
+const TCA_KIND: u16 = 1;
+const TCA_INGRESS_BLOCK: u16 = 13;
+const TCA_EGRESS_BLOCK: u16 = 14;
+
+/// Qdisc that holds the ingress filters of a device: `clsact` or `ingress`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Qdisc {
+    pub(crate) ifindex: u32,
+    /// False for the qdisc `ingress`, which puts a filter for either side at the ingress.
+    pub(crate) has_egress: bool,
+    /// True if that side is a block of filters that several devices can share.
+    pub(crate) shares_ingress: bool,
+    pub(crate) shares_egress: bool,
+}
+
+impl Qdisc {
+    /// Returns `None` for a qdisc at another place.
+    fn parse(body: &[u8]) -> Option<Self> {
+        let header = TcHeader::parse(body).ok()?;
+        (header.parent == TcHandle::CLSACT).then(|| Self {
+            ifindex: header.index.cast_unsigned(),
+            has_egress: kind(body) == "clsact",
+            shares_ingress: attribute(body, TCA_INGRESS_BLOCK).is_some(),
+            shares_egress: attribute(body, TCA_EGRESS_BLOCK).is_some(),
+        })
+    }
+}
+
+/// Filter of any kind that is not ours.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct OtherFilter {
+    /// Name of the classifier, such as `u32`.
+    pub(crate) kind: String,
+    pub(crate) preference: u16,
+    /// Ethernet type of the frames that the filter sees.
+    pub(crate) protocol: u16,
+}
+
+impl OtherFilter {
+    /// Returns `None` for our own filters, and for the entry without a handle that precedes the
+    /// filters of each preference.
+    fn parse(body: &[u8]) -> Option<Self> {
+        let header = TcHeader::parse(body).ok()?;
+        let kind = kind(body);
+        let is_own = kind == "bpf"
+            && ClsactFilter::parse(body, INGRESS).is_some_and(|filter| filter.hook().is_some());
+        let protocol = u16::try_from(header.info & u32::from(u16::MAX)).ok()?;
+        (header.handle != TcHandle::UNSPEC && !is_own).then(|| Self {
+            kind,
+            preference: preference(&header),
+            protocol: u16::from_be(protocol),
+        })
+    }
+}
 
 /// Clsact filter that runs a BPF program.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,16 +86,26 @@ pub(crate) struct ClsactFilter {
     pub(crate) program_id: u32,
     pub(crate) handle: u32,
     header: TcHeader,
+    side: TcHandle,
 }
 
 impl ClsactFilter {
-    /// Returns the upper half of `info`; the lower half is the protocol.
     pub(crate) const fn preference(&self) -> u16 {
-        (self.header.info >> u16::BITS) as u16
+        preference(&self.header)
+    }
+
+    /// Returns `None` for the program of another tool.
+    pub(crate) fn hook(&self) -> Option<Hook> {
+        Hook::of_program(&self.program)
+    }
+
+    fn delete(self) -> io::Result<()> {
+        let message = TcMessage::from_parts(self.header, Vec::new());
+        request(RouteNetlinkMessage::DelTrafficFilter(message), NLM_F_ACK).map(drop)
     }
 
     /// Returns `None` for a filter of another kind.
-    fn parse(body: &[u8]) -> Option<Self> {
+    fn parse(body: &[u8], side: TcHandle) -> Option<Self> {
         let TcMessage { header, attributes, .. } = TcMessage::parse(body).ok()?;
         let mut program = None;
         let mut program_id = None;
@@ -58,17 +126,49 @@ impl ClsactFilter {
             program_id: program_id?,
             handle: header.handle.into(),
             header,
+            side,
         })
     }
 }
 
-/// Lists the BPF filters of every device of this namespace.
+/// Returns the upper half of `info`; the lower half is the protocol.
+const fn preference(header: &TcHeader) -> u16 {
+    (header.info >> u16::BITS) as u16
+}
+
+/// Returns the name of a qdisc's or filter's kind.
+fn kind(body: &[u8]) -> String {
+    let name = attribute(body, TCA_KIND).unwrap_or_default();
+    String::from_utf8_lossy(&name).trim_end_matches('\0').to_owned()
+}
+
+/// Returns the value of one attribute, without parsing the others.
+fn attribute(body: &[u8], wanted: u16) -> Option<Vec<u8>> {
+    let mut attributes = NlasIterator::new(body.get(HEADER_BYTES..)?).map_while(Result::ok);
+    let found = attributes.find(|attribute| attribute.kind() == wanted)?;
+    Some(found.value().to_vec())
+}
+
+/// Lists our filters on every device of this namespace. Removes an egress program from the ingress,
+/// where releases before 0.5 put it if the device had the qdisc `ingress`.
 pub(crate) fn list() -> io::Result<Vec<ClsactFilter>> {
     let mut out = Vec::new();
-    for ifindex in devices()? {
-        out.extend(on_device(ifindex)?);
+    // One list of qdiscs costs less than asking each device.
+    for qdisc in qdiscs()? {
+        for filter in on_device(qdisc.ifindex)? {
+            match filter.hook() {
+                Some(Hook::UplinkEgress) if filter.side == INGRESS => filter.delete()?,
+                Some(_) => out.push(filter),
+                None => {}
+            }
+        }
     }
     Ok(out)
+}
+
+/// Lists the filters of other tools at the ingress of a device, including those of a shared block.
+pub(crate) fn others_at_ingress(ifindex: u32) -> io::Result<Vec<OtherFilter>> {
+    Ok(dump(ifindex, INGRESS)?.iter().filter_map(|body| OtherFilter::parse(body)).collect())
 }
 
 /// Returns the filter that runs a program on a device.
@@ -79,20 +179,15 @@ pub(crate) fn on_interface(ifname: &str, program: &str) -> io::Result<Option<Cls
 
 /// Removes the filters of a program from a device; no error without such filters.
 pub(crate) fn remove(ifindex: u32, program: &str) -> io::Result<()> {
-    for filter in on_device(ifindex)?.into_iter().filter(|filter| filter.program == program) {
-        let message = TcMessage::from_parts(filter.header, Vec::new());
-        request(RouteNetlinkMessage::DelTrafficFilter(message), NLM_F_ACK)?;
-    }
-    Ok(())
+    let filters = on_device(ifindex)?.into_iter();
+    filters.filter(|filter| filter.program == program).try_for_each(ClsactFilter::delete)
 }
 
-/// Returns the devices with a qdisc for ingress. One list of qdiscs costs less than asking each device.
-fn devices() -> io::Result<Vec<u32>> {
+/// Returns the qdiscs for ingress filters.
+pub(crate) fn qdiscs() -> io::Result<Vec<Qdisc>> {
     let bodies =
         request(RouteNetlinkMessage::GetQueueDiscipline(TcMessage::default()), NLM_F_DUMP)?;
-    let qdiscs = bodies.iter().filter_map(|body| TcHeader::parse(body).ok());
-    let for_ingress = qdiscs.filter(|qdisc| qdisc.parent == TcHandle::CLSACT);
-    Ok(for_ingress.map(|qdisc| qdisc.index.cast_unsigned()).collect())
+    Ok(bodies.iter().filter_map(|body| Qdisc::parse(body)).collect())
 }
 
 fn on_device(ifindex: u32) -> io::Result<Vec<ClsactFilter>> {
@@ -103,15 +198,20 @@ fn on_device(ifindex: u32) -> io::Result<Vec<ClsactFilter>> {
     Ok([ingress, egress].concat())
 }
 
-fn on_side(ifindex: u32, parent: TcHandle) -> io::Result<Vec<ClsactFilter>> {
+fn on_side(ifindex: u32, side: TcHandle) -> io::Result<Vec<ClsactFilter>> {
+    Ok(dump(ifindex, side)?.iter().filter_map(|body| ClsactFilter::parse(body, side)).collect())
+}
+
+/// Returns the messages about the filters on one side of a device.
+fn dump(ifindex: u32, side: TcHandle) -> io::Result<Vec<Vec<u8>>> {
     let mut message = TcMessage::with_index(ifindex.cast_signed());
-    message.header.parent = parent;
+    message.header.parent = side;
     match request(RouteNetlinkMessage::GetTrafficFilter(message), NLM_F_DUMP) {
         // The device does not exist or has no clsact qdisc.
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EINVAL)) => {
             Ok(Vec::new())
         }
-        bodies => Ok(bodies?.iter().filter_map(|body| ClsactFilter::parse(body)).collect()),
+        bodies => bodies,
     }
 }
 

@@ -26,6 +26,7 @@ pub mod drops;
 pub mod features;
 mod fixed;
 pub mod flow_stats;
+pub mod foreign;
 pub mod inject;
 mod kernel;
 pub mod map;

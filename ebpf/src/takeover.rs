@@ -18,7 +18,7 @@ use std::path::Path;
 
 use crate::attach::{attach_error, existing, unpin};
 use crate::clsact;
-use crate::program::{Dataplane, DataplaneError, Hook};
+use crate::program::{Dataplane, DataplaneError};
 use crate::sys;
 
 impl Dataplane {
@@ -84,7 +84,7 @@ impl Dataplane {
     fn replace_filters(&self) -> Result<(), DataplaneError> {
         let listed = |e| attach_error("programs", "(listing)", e);
         for filter in clsact::list().map_err(listed)? {
-            let Some(hook) = Hook::of_program(&filter.program) else { continue };
+            let Some(hook) = filter.hook() else { continue };
             let program = self.programs.get(hook.program());
             let own = program.map(|program| sys::prog_fd_info(program.as_fd())).transpose();
             if own.map_err(listed)?.is_some_and(|own| own.id == filter.program_id) {

@@ -126,6 +126,7 @@ codes! {
         FirewallBypassed = "firewall-bypassed", "firewall rules have no effect on published ports";
         FirewallOpenIpv6 = "firewall-open-ipv6", "the firewall closes a published port only for IPv4";
         FirewallChainUnused = "firewall-chain-unused", "nothing calls a chain with your rules";
+        QdiscUnsuitable = "qdisc-unsuitable", "another tool's qdisc cannot hold swarmnet's programs";
         BansNotSaved = "bans-not-saved", "bans cannot be written to disk";
         BansUnreadable = "bans-unreadable", "a list of bans cannot be read";
         CannotEncrypt = "cannot-encrypt", "a node cannot take part in encrypted networks";

@@ -17,7 +17,8 @@ use crate::dataplane::balancer::conntrack;
 use crate::dataplane::balancer::sockets::{self, SocketSweep};
 use crate::dataplane::bans::BanFile;
 use crate::dataplane::diagnostics::counter_cleanup;
-use crate::dataplane::ingress::firewall;
+use crate::dataplane::ingress::{firewall, tc_watch};
+use crate::dataplane::inputs::node_rules::FilteredUplinks;
 use crate::dataplane::kernel::resolver_namespace::Namespace;
 use crate::dataplane::overlay::broadcasts;
 use crate::dataplane::policy::lookups::Lookups;
@@ -100,6 +101,7 @@ impl DataPlane {
             names: Arc::clone(&names),
             resolver,
             foreign_rules: plane.watch_host(&host_changed).await,
+            tc_filters: plane.watch_tc_filters(&host_changed).await,
             published,
             owners: plane.inner.owners.clone(),
         };
@@ -177,6 +179,14 @@ impl DataPlane {
         let (families, follow) = firewall::watch_foreign(Arc::clone(changed)).await;
         tasks.spawn(stop.child_token().run_until_cancelled_owned(follow));
         families
+    }
+
+    /// Starts the monitor of other tools' filters on the uplinks.
+    async fn watch_tc_filters(&self, changed: &Arc<Notify>) -> watch::Receiver<FilteredUplinks> {
+        let Inner { stop, tasks, .. } = &*self.inner;
+        let (uplinks, follow) = tc_watch::watch_filters(Arc::clone(changed)).await;
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(follow));
+        uplinks
     }
 
     /// Starts the reconcile loop, and the loops that write its rules on the host and in sandboxes.

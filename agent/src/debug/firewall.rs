@@ -4,20 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use swarmnet_ebpf::abi::{self, Be16, Be32, PortKey};
+use swarmnet_ebpf::foreign::{self, Obstacle};
 use swarmnet_ebpf::map::{Conf, Maps};
 use swarmnet_model::AlertCode;
 use swarmnet_model::Protocol;
 use swarmnet_model::diagnostics::health::Alert;
+use tokio::task::spawn_blocking;
 
 use super::DebugError;
 use super::evidence::Evidence;
 use crate::dataplane::ingress::served_ports;
-use crate::dataplane::ingress::uplinks::outer_addresses;
+use crate::dataplane::ingress::uplinks::{outer_addresses, uplinks};
+use crate::dataplane::kernel::loader::Attach;
 use crate::firewall::read::evaluate::{End, Verdict};
 use crate::firewall::read::foreign::FirewallMode;
 use crate::firewall::read::paths::{self, Incoming, public_address};
-use crate::firewall::read::read;
 use crate::firewall::read::ruleset::Ruleset;
+use crate::firewall::read::{read, tc};
 use crate::firewall::write::nft_ports::ServedPort;
 use crate::firewall::write::nft_rules::TABLE;
 use crate::netlink::diag_message::TCP;
@@ -50,7 +53,13 @@ impl HostFirewall {
     pub async fn observe() -> Result<Self, NetlinkError> {
         let netlink = Netlink::open()?;
         let snapshot = Snapshot::read(&netlink).await?;
-        Ok(Self { rules: read().await, addresses: outer_addresses(&snapshot), netlink, snapshot })
+        let links: Vec<_> = uplinks(&snapshot).map(|(link, _)| link.clone()).collect();
+        let mut rules = read().await;
+        match spawn_blocking(move || tc::filters(&links)).await {
+            Ok(filters) => rules.tc_filters = filters,
+            Err(error) => rules.unread = Some(format!("listing tc filters: {error}")),
+        }
+        Ok(Self { rules, addresses: outer_addresses(&snapshot), netlink, snapshot })
     }
 
     /// Returns the interface of the route to an address; `None` without a route.
@@ -106,8 +115,18 @@ impl HostFirewall {
             Verdict::Accept if route.is_none() => Verdict::Drop(
                 "the routing table, which has no route back to the client,".to_owned(),
             ),
-            verdict @ (Verdict::Accept | Verdict::Unknown(_) | Verdict::Drop(_)) => verdict,
+            Verdict::Accept => self.tc_verdict(interface),
+            verdict @ (Verdict::Unknown(_) | Verdict::Drop(_)) => verdict,
         })
+    }
+
+    /// Returns the verdict of an uplink's tc filters on an IPv4 packet. Only the kernel evaluates them.
+    fn tc_verdict(&self, interface: &str) -> Verdict {
+        let ifindex = self.snapshot.links.get(interface).map(|link| link.index);
+        let filters = self.rules.tc_filters.iter().filter(|filter| {
+            Some(filter.ifindex) == ifindex && filter.families.contains(&Family::Ipv4)
+        });
+        listed(filters.map(|filter| filter.name.clone())).map_or(Verdict::Accept, Verdict::Unknown)
     }
 
     /// Returns the alerts of this node.
@@ -118,6 +137,7 @@ impl HostFirewall {
         &self,
         evidence: &Evidence,
         mode: FirewallMode,
+        attach: Attach,
         host: &str,
     ) -> Result<Vec<Alert>, DebugError> {
         let ports = served_ports::read(&evidence.maps, &evidence.view)?;
@@ -139,6 +159,9 @@ impl HostFirewall {
         if mode == FirewallMode::Bypass {
             alerts.extend(self.bypass_alert(host));
         }
+        let has_datagram_ports = ports.iter().any(|port| port.protocol != Protocol::Tcp);
+        let loses_replies = mode == FirewallMode::Bypass && has_datagram_ports;
+        alerts.extend(self.qdisc_alerts(attach, loses_replies, host));
         for family in self.families().filter(|family| filters(*family)) {
             alerts.extend(self.broken_path(family, host));
             alerts.extend(self.closed_ports(&ports, family, host));
@@ -200,6 +223,36 @@ impl HostFirewall {
             "with firewall = \"bypass\", clients reach these ports regardless of the rules",
             "set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, then: systemctl restart swarmnet",
         ))
+    }
+
+    /// Names the qdiscs that cannot hold swarmnet's programs, unless netfilter does all their work.
+    /// `loses_replies` is true if it does not replace the egress program, and a port needs that.
+    fn qdisc_alerts(&self, attach: Attach, loses_replies: bool, host: &str) -> Vec<Alert> {
+        let obstacles = match foreign::obstacles(attach.mode()) {
+            Ok(obstacles) => obstacles,
+            Err(error) => return vec![unread_alert(host, &format!("listing qdiscs: {error}"))],
+        };
+        let mut alerts = Vec::new();
+        for (link, _) in uplinks(&self.snapshot) {
+            let Some(obstacle) = obstacles.get(&link.index) else { continue };
+            let device = &link.name;
+            let fix = format!(
+                "give {device} a clsact qdisc without shared blocks, and add your filters to that"
+            );
+            let (effect, remedy) = match obstacle {
+                Obstacle::SharedIngress => {
+                    ("swarmnet has no program there, so floating addresses do not work on it", fix)
+                }
+                Obstacle::IngressQdisc | Obstacle::SharedEgress if loses_replies => (
+                    "a container that sends from a published UDP or SCTP port gets no reply",
+                    format!("set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, or {fix}"),
+                ),
+                Obstacle::IngressQdisc | Obstacle::SharedEgress => continue,
+            };
+            let what = format!("{device} has {obstacle}");
+            alerts.push(Alert::risk(AlertCode::QdiscUnsuitable, host, what, effect, &remedy));
+        }
+        alerts
     }
 
     /// Names what the way through netfilter lacks on swarmnet's side.

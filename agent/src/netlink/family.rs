@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::diag_message::{AF_INET, AF_INET6};
 
 /// Version of IP; each has a table of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
     Ipv4,
     Ipv6,

@@ -79,6 +79,8 @@ pub enum Subject {
     /// Devices, addresses, routes, routing rules, forwarding and tc filters.
     Network,
     Ipv4Addresses,
+    /// Qdiscs and tc filters, but not tcx programs.
+    TcFilters,
     /// Routes and routing rules that discard packets.
     Blackholes,
 }
@@ -104,6 +106,7 @@ impl ChangeSignal {
                 subscribe(NETLINK_XFRM, &[XFRMNLGRP_EXPIRE, XFRMNLGRP_POLICY])
             }
             Subject::Ipv4Addresses => subscribe(NETLINK_ROUTE, &[Ipv4Ifaddr as u32]),
+            Subject::TcFilters => subscribe(NETLINK_ROUTE, &[Tc as u32]),
             Subject::Blackholes => subscribe(
                 NETLINK_ROUTE,
                 &[Ipv4Route, Ipv4Rule, Ipv6Route, Ipv6Rule].map(|group| group as u32),

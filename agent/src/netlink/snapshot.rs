@@ -11,7 +11,7 @@ use super::link::{Link, LinkKind, is_engine_bridge, is_engine_veth};
 use super::neighbor::Neighbor;
 use super::route::{HostRoute, Routes};
 use super::tunnel_namespace::TunnelContents;
-use super::{Netlink, NetlinkError, xfrm};
+use super::{Netlink, NetlinkError, sysctl, xfrm};
 
 /// Devices, addresses, host routes and permanent neighbours of the host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +23,7 @@ pub struct Snapshot {
     pub next_hops: BTreeSet<u32>,
     pub routes: Routes,
     pub ipv6: Ipv6Config,
+    pub forwards_ipv6: bool,
     pub neighbors: Vec<Neighbor>,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
@@ -63,6 +64,7 @@ impl Snapshot {
             next_hops: next_hops.iter().map(|it| it.ifindex).collect(),
             routes: netlink.routes().await?,
             ipv6: netlink.ipv6_config().await?,
+            forwards_ipv6: sysctl::is_forwarding6().unwrap_or(false),
             neighbors: netlink.permanent_neighbors().await?,
             protected: policies.inbound > 0,
             encrypts: policies.outbound > 0,

@@ -22,6 +22,7 @@ const OBJ_GET: u32 = 7;
 const PROG_GET_FD_BY_ID: u32 = 13;
 const MAP_GET_FD_BY_ID: u32 = 14;
 const OBJ_GET_INFO: u32 = 15;
+const PROG_QUERY: u32 = 16;
 const MAP_LOOKUP_BATCH: u32 = 24;
 const MAP_UPDATE_BATCH: u32 = 26;
 const LINK_CREATE: u32 = 28;
@@ -35,6 +36,8 @@ pub(crate) const LINK_TCX: u32 = 11;
 pub(crate) const TCX_INGRESS: u32 = 46;
 /// BPF_TCX_EGRESS.
 pub(crate) const TCX_EGRESS: u32 = 47;
+/// BPF_MPROG_MAX: most tcx programs on one side of a device.
+const TCX_PROGRAMS_MAX: u32 = 64;
 
 #[repr(C)]
 #[derive(Default)]
@@ -116,6 +119,23 @@ struct LinkUpdateAttr {
     prog_fd: u32,
     flags: u32,
     old_prog_fd: u32,
+}
+
+/// The kernel writes `revision` whatever the size of the attribute, so no field may be left out.
+#[repr(C)]
+#[derive(Default)]
+struct QueryAttr {
+    target: u32,
+    attach_type: u32,
+    query_flags: u32,
+    attach_flags: u32,
+    prog_ids: u64,
+    count: u32,
+    pad: u32,
+    prog_attach_flags: u64,
+    link_ids: u64,
+    link_attach_flags: u64,
+    revision: u64,
 }
 
 /// Kernel's description of a map.
@@ -373,6 +393,21 @@ pub(crate) fn prog_info(id: u32) -> io::Result<ProgInfo> {
 /// Kernel's description of a program.
 pub(crate) fn prog_fd_info(prog: BorrowedFd<'_>) -> io::Result<ProgInfo> {
     info(prog)
+}
+
+/// Returns the ids of the tcx programs at the ingress of a device.
+pub(crate) fn tcx_ingress_programs(ifindex: u32) -> io::Result<Vec<u32>> {
+    let mut ids = vec![0_u32; TCX_PROGRAMS_MAX as usize];
+    let mut attr = QueryAttr {
+        target: ifindex,
+        attach_type: TCX_INGRESS,
+        prog_ids: ids.as_mut_ptr() as u64,
+        count: TCX_PROGRAMS_MAX,
+        ..Default::default()
+    };
+    bpf(PROG_QUERY, &mut attr)?;
+    ids.truncate(attr.count as usize);
+    Ok(ids)
 }
 
 /// Attaches a program; `target` is an interface index or the descriptor of a cgroup.

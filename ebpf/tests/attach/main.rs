@@ -15,6 +15,7 @@ mod lab;
 mod left_out;
 mod merged_replies;
 mod offload;
+mod other_tools;
 mod pitfalls;
 mod resolver;
 mod silence;

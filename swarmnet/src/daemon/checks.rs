@@ -119,7 +119,7 @@ async fn firewall(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Alert
         uncalled.iter().map(|chain| uncalled_chain(&host, chain)).collect();
     let judge = move || {
         let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
-        firewall.alerts(&evidence, config.node_rules.firewall, &host)
+        firewall.alerts(&evidence, config.node_rules.firewall, config.attach_mode.into(), &host)
     };
     alerts.extend(tokio::task::spawn_blocking(judge).await??);
     Ok(alerts)

@@ -1,7 +1,7 @@
 //! Cases about the firewall rules, NAT rules and VPNs of a node.
 
 use crate::firewall;
-use crate::runner::case::Body::{Destructive, Shared};
+use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
 
 #[rustfmt::skip]
@@ -19,6 +19,8 @@ pub(super) const CASES: &[Case] = &[
     full("firewall_hooks_follow_the_state_of_the_node", Destructive(firewall::hooks::follow_the_state_of_the_node)),
     full("firewall_hooks_keep_the_source_of_the_tunnel", Destructive(firewall::hooks::keep_the_source_of_the_tunnel)),
     full("firewall_hooks_guard_the_tunnel_before_a_bridge_port_is_seen", Destructive(firewall::hooks::guard_the_tunnel_before_a_bridge_port_is_seen)),
+    full("firewall_tc_filters_apply", Destructive(firewall::tc::filters_apply)),
+    full("firewall_tc_filters_and_qdiscs_apply_with_clsact", OwnLab(firewall::tc::filters_and_qdiscs_apply_with_clsact)),
     full("firewall_nat_rules_of_the_operator_come_first", Destructive(firewall::nat::rules_of_the_operator_come_first)),
     full("firewall_nat_replies_are_no_clients", Destructive(firewall::nat::replies_are_no_clients)),
     full("firewall_diagnosis_names_the_chain_that_drops", Shared(firewall::diagnosis::names_the_chain_that_drops)),

@@ -1,7 +1,7 @@
 //! What `status`, `check-config` and `debug trace` say about the firewall and an authorization plugin.
 
-use super::{MANUAL, WHO, await_filtered, run};
-use crate::lab::{Lab, assert_contains, wait_for};
+use super::{MANUAL, WHO, await_filtered, await_status, run};
+use crate::lab::{Lab, assert_contains};
 use crate::platforms::swarmnet;
 
 /// Script of an authorization plugin that allows every request.
@@ -12,10 +12,6 @@ http { access_log off; server { listen unix:/run/docker/plugins/gate.sock;
 END
 nginx -e /dev/null -c /run/plugin.conf
 echo '{"authorization-plugins": ["gate"]}' >/etc/docker/lab.json"#;
-
-fn await_status(lab: &Lab, part: &str) {
-    wait_for(part, || swarmnet(lab, "master", "status").contains(part));
-}
 
 pub(crate) fn names_the_chain_that_drops(lab: &Lab) {
     lab.create(WHO);

@@ -5,10 +5,12 @@ pub(crate) mod diagnosis;
 pub(crate) mod hooks;
 pub(crate) mod nat;
 pub(crate) mod ports;
+pub(crate) mod tc;
 pub(crate) mod upgrade;
 pub(crate) mod vpn;
 
 use crate::lab::{Lab, assert_contains, binaries, wait_for};
+use crate::platforms::swarmnet;
 
 const MANUAL: &str = include_str!("../../../docs/concepts/firewall.md");
 /// Second address of the host `client`, which the rules keep out.
@@ -42,6 +44,10 @@ fn await_filtered(lab: &Lab, host: &str, is_filtered: bool) {
         let rules = lab.sh(host, "nft list chain ip swarmnet published");
         rules.ok() && rules.stdout.contains("iifkind") != is_filtered
     });
+}
+
+fn await_status(lab: &Lab, part: &str) {
+    wait_for(part, || swarmnet(lab, "master", "status").contains(part));
 }
 
 /// Starts `whoami` on a host, until the end of the lab; `prefix` may enter a namespace.

@@ -10,13 +10,14 @@ use swarmnet_ebpf::abi::{
     self, AllowKey, Be16, Be32, ConfValue, Iface, MAX_SUBNETS, MeshKey, MeshTarget, Net, Port,
     PortKey, Prefix6Key,
 };
+use swarmnet_ebpf::foreign::Obstacle;
 use swarmnet_ebpf::map::MapId;
 use swarmnet_model::network::publish::{PublishRules, in_both};
 use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
 use super::port_addresses::PortAddresses;
 use super::uplinks::{outer_addresses, uplinks};
-use super::{HOST_DEVICE, Pair, State, Uplink, floating, ipv6};
+use super::{HOST_DEVICE, Pair, State, Uplink, detours, floating, ipv6};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::dataplane::{encryption, overlay};
@@ -48,10 +49,14 @@ pub fn desired(inputs: &Inputs) -> State {
     state.local_addrs = local_addrs(inputs);
     state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
     add_ports(inputs, &mut state);
-    let (outer, has_egress) =
-        (inputs.snapshot.outer_bridges(source), needs_egress_program(inputs, &state));
+    let outer = inputs.snapshot.outer_bridges(source);
+    let needs_egress = needs_egress_program(inputs, &state);
     for (link, hook) in uplinks(&inputs.snapshot) {
-        state.uplinks.insert(link.index, Uplink { name: link.name.clone(), hook, has_egress });
+        let obstacle = inputs.node_rules.obstacles.get(&link.index);
+        if obstacle != Some(&Obstacle::SharedIngress) {
+            let has_egress = needs_egress && obstacle.is_none();
+            state.uplinks.insert(link.index, Uplink { name: link.name.clone(), hook, has_egress });
+        }
         let local = if is_local(inputs, link, &outer) { abi::IFACE_LOCAL } else { 0 };
         let (mac, flags) = (link.mac, abi::IFACE_UPLINK | local);
         state.uplink_ifaces.insert(link.index, Iface { mac, flags, ..Iface::default() });
@@ -60,7 +65,7 @@ pub fn desired(inputs: &Inputs) -> State {
     if !state.clients6.is_empty() {
         let routes = inputs.routes6.iter().flat_map(|routes| routes.iter());
         state.routes6 =
-            ipv6::routes(routes.filter(|route| state.uplinks.contains_key(&route.ifindex)));
+            ipv6::routes(routes.filter(|route| state.uplink_ifaces.contains_key(&route.ifindex)));
     }
     add_mesh_targets(inputs, &mut state);
     state
@@ -89,6 +94,7 @@ pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
         node_bridges: node_bridges.map(|bridge| bridge.name.clone()).collect(),
         outer_bridges,
         protected: inputs.snapshot.protected,
+        is_tunnel_filtered: is_tunnel_filtered(inputs),
         forwards_ipv6: forwards_ipv6(inputs),
         has_endpoints: inputs.local_endpoints().next().is_some(),
         ipv6_underlay: inputs.has_ipv6_underlay(),
@@ -103,13 +109,23 @@ fn needs_egress_program(inputs: &Inputs, state: &State) -> bool {
 }
 
 fn filtered(inputs: &Inputs) -> impl Iterator<Item = Family> {
-    Family::BOTH.into_iter().filter(|family| inputs.node_rules.filters(*family))
+    Family::BOTH.into_iter().filter(|family| is_filtered(inputs, *family))
+}
+
+fn is_filtered(inputs: &Inputs, family: Family) -> bool {
+    detours::filters_clients(&inputs.node_rules, &inputs.snapshot, family)
+}
+
+fn is_tunnel_filtered(inputs: &Inputs) -> bool {
+    let outer = || inputs.snapshot.outer_bridges(inputs.host_addr());
+    let is_local = |link: &Link| is_local(inputs, link, &outer());
+    detours::filters_tunnel(&inputs.node_rules, &inputs.snapshot, is_local)
 }
 
 /// True if IPv6 packets of tasks or clients pass the host's stack. Open connections need this way also
 /// after the last foreign rule has gone, and for their resets after the last port has gone.
 fn forwards_ipv6(inputs: &Inputs) -> bool {
-    let is_filtered = inputs.node_rules.filters(Family::Ipv6);
+    let is_filtered = is_filtered(inputs, Family::Ipv6);
     let has_ports = || !published(inputs).is_empty();
     let is_needed = match inputs.snapshot.ipv6.gateways_device {
         Some(_) => is_filtered || has_ports(),
@@ -181,9 +197,10 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
 }
 
 /// Returns the UDP port for which the uplink program removes the outer packet; 0 if the host has
-/// IPsec policies for incoming packets, because only the host's stack checks these.
+/// IPsec policies for incoming packets, which only its stack checks, or if tc filters must see them.
 fn decap_port(inputs: &Inputs) -> Be16 {
-    Be16::new(if inputs.snapshot.protected { 0 } else { inputs.data_path_port() })
+    let needs_stack = inputs.snapshot.protected || is_tunnel_filtered(inputs);
+    Be16::new(if needs_stack { 0 } else { inputs.data_path_port() })
 }
 
 /// Returns the ports that services and tasks publish on this node, even if the node's rules close

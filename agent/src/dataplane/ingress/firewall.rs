@@ -33,13 +33,13 @@ use crate::netlink::monitor::{ChangeSignal, Subject};
 use crate::netlink::sysctl;
 
 /// Shortest pause between two checks; a check costs a few short-lived processes.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
+pub(super) const PAUSE_MIN: Duration = Duration::from_millis(200);
 /// Pause between two checks after a failure, and where rules can change without a report.
-const POLL_PERIOD: Duration = Duration::from_secs(3);
+pub(super) const POLL_PERIOD: Duration = Duration::from_secs(3);
 /// Longest pause between two checks while the kernel reports no change.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Pause after a check, as a multiple of its duration: a ban list may be long, and change all the time.
-const REST_FACTOR: u32 = 4;
+pub(super) const REST_FACTOR: u32 = 4;
 /// Used part of conntrack from which it counts as busy, until half of that is left.
 const CONNTRACK_BUSY: f64 = 0.25;
 

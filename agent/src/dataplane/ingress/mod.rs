@@ -13,6 +13,7 @@ pub mod apply;
 pub mod claim;
 pub mod connections;
 pub mod desired;
+pub mod detours;
 pub mod firewall;
 pub mod floating;
 pub mod host_routes6;
@@ -23,6 +24,7 @@ pub mod plan;
 pub mod port_addresses;
 pub mod port_scope;
 pub mod served_ports;
+pub mod tc_watch;
 pub mod uplinks;
 
 use std::collections::{BTreeMap, BTreeSet};

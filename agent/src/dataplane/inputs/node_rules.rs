@@ -1,10 +1,11 @@
 //! Pure: this node's own rules for published ports, which go before the rules of services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use ipnetwork::IpNetwork;
+use swarmnet_ebpf::foreign::Obstacle;
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::network::encryption::ENCRYPTION_PORT;
 use swarmnet_model::protocol::{PortRange, Protocol};
@@ -13,6 +14,9 @@ use swarmnet_model::spelling;
 use crate::firewall::read::foreign::FirewallMode;
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
 use crate::netlink::family::Family;
+
+/// Interface index of each uplink with ingress filters of other tools, and an IP version that they see.
+pub type FilteredUplinks = BTreeSet<(u32, Family)>;
 
 /// Rules of this node for published ports and the tunnel: from its configuration file, and from the
 /// programs of its host.
@@ -27,6 +31,9 @@ pub struct NodeRules {
     pub firewall: FirewallMode,
     /// IP versions for which the host has firewall rules of the operator.
     pub foreign_rules: Vec<Family>,
+    pub tc_filters: FilteredUplinks,
+    /// Qdiscs of other tools that cannot hold our programs, by interface index.
+    pub obstacles: BTreeMap<u32, Obstacle>,
     /// True if all packets to other nodes take the VXLAN device, and so the host's output rules.
     pub kernel_encapsulates: bool,
     /// UDP port of the encrypted tunnel; `None`: the default.
@@ -47,11 +54,6 @@ pub struct NodeRules {
 pub struct BadPort(String);
 
 impl NodeRules {
-    /// True if the clients of published ports pass netfilter.
-    pub fn filters(&self, family: Family) -> bool {
-        self.firewall.filters(self.foreign_rules.contains(&family))
-    }
-
     /// Returns the UDP port of the encrypted tunnel.
     pub fn encryption_port(&self) -> u16 {
         self.encryption_port.unwrap_or(ENCRYPTION_PORT)

@@ -7,10 +7,11 @@ pub mod loader;
 pub mod resolver_namespace;
 pub mod support_check;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use swarmnet_ebpf::foreign::Obstacle;
 use swarmnet_ebpf::map::{MapError, Maps, TypedMap};
 use swarmnet_ebpf::program::{Dataplane, DataplaneError, Hook};
 
@@ -79,6 +80,8 @@ pub struct Kernel {
     pub snapshot: Arc<Snapshot>,
     /// Attached programs, as (program name, interface index); the index is 0 for cgroup programs.
     pub attached: BTreeSet<(String, u32)>,
+    /// Qdiscs of other tools that cannot hold our programs, by interface index.
+    pub obstacles: BTreeMap<u32, Obstacle>,
 }
 
 impl Kernel {
@@ -99,6 +102,7 @@ impl Kernel {
             resolver: Arc::clone(resolver),
             snapshot: Arc::new(Snapshot::read(netlink).await?),
             attached,
+            obstacles: plane.obstacles()?,
         })
     }
 

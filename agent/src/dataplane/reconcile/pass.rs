@@ -118,7 +118,10 @@ impl Reconciler {
             *received = newest;
         }
         self.memory.seen = Some((Arc::clone(&kernel), Instant::now()));
-        Arc::make_mut(&mut self.node_rules).foreign_rules.clone_from(&self.foreign_rules.borrow());
+        let rules = Arc::make_mut(&mut self.node_rules);
+        rules.foreign_rules.clone_from(&self.foreign_rules.borrow());
+        rules.tc_filters.clone_from(&self.tc_filters.borrow());
+        rules.obstacles.clone_from(&kernel.obstacles);
         // Routes and listeners are read for the nodes and ports in the inputs, and then complete these.
         let mut inputs = self.inputs(received, &kernel);
         self.underlay.follow(&self.netlink, &inputs).await;

@@ -12,7 +12,7 @@ use crate::dataplane::config::{KernelConfig, find_cgroup2};
 use crate::dataplane::error::DataPlaneError;
 use crate::dataplane::ingress::host_routes6::HostRoutes6;
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::inputs::node_rules::NodeRules;
+use crate::dataplane::inputs::node_rules::{FilteredUplinks, NodeRules};
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::kernel::resolver_namespace::Namespace;
 use crate::dataplane::overlay::underlay::Underlay;
@@ -36,6 +36,7 @@ use crate::netlink::snapshot::Snapshot;
 pub(crate) struct ReconcilerParts {
     pub(crate) views: watch::Receiver<Option<ReceivedView>>,
     pub(crate) foreign_rules: watch::Receiver<Vec<Family>>,
+    pub(crate) tc_filters: watch::Receiver<FilteredUplinks>,
     pub(crate) published: Published,
     pub(crate) owners: watch::Sender<Vec<Owner>>,
     pub(crate) journal: Arc<JournalFile>,
@@ -49,6 +50,7 @@ pub struct Reconciler {
     pub(super) views: watch::Receiver<Option<ReceivedView>>,
     /// IP versions for which the host has firewall rules of the operator.
     pub(super) foreign_rules: watch::Receiver<Vec<Family>>,
+    pub(super) tc_filters: watch::Receiver<FilteredUplinks>,
     pub(crate) published: Published,
 
     // Shared with the plugin and the resolver
@@ -101,6 +103,7 @@ impl Reconciler {
         Ok(Self {
             views: parts.views,
             foreign_rules: parts.foreign_rules,
+            tc_filters: parts.tc_filters,
             published: parts.published,
             journal: parts.journal,
             names: parts.names,

@@ -60,6 +60,8 @@ impl Ruleset {
             places.extend(chains.map(|(name, _)| table.describe(name)));
         }
         places.extend(self.blackholes.contains(&family).then(|| "a blackhole route".to_owned()));
+        let tc_filters = self.tc_filters.iter().filter(|filter| filter.families.contains(&family));
+        places.extend(tc_filters.map(|filter| filter.name.clone()));
         places.extend(self.unread.iter().map(|why| format!("rules that cannot be read ({why})")));
         places
     }

@@ -4,6 +4,7 @@
 //!
 //! The data plane asks only whether foreign rules exist ([`foreign`]); the kernel evaluates them.
 //! Diagnosis predicts their verdict for a packet ([`paths`]), and may answer "unknown".
+//! The filters of other tools on the uplinks ([`tc`]) count as foreign rules too.
 //!
 //! ```text
 //!   iptables-save ─┐              ┌─► foreign ─► fast path, or netfilter
@@ -18,6 +19,7 @@ pub mod from_nft;
 pub mod listings;
 pub mod paths;
 pub mod ruleset;
+pub mod tc;
 #[cfg(test)]
 mod tests;
 

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use ipnetwork::IpNetwork;
 
+use super::tc::TcFilter;
 use crate::firewall::write::nft::ENGINE_TABLE;
 use crate::netlink::family::Family;
 
@@ -15,6 +16,8 @@ pub struct Ruleset {
     pub tables: Vec<Table>,
     /// IP versions with a route or a routing rule that discards packets.
     pub blackholes: Vec<Family>,
+    /// Filters on the uplinks. They are added by callers that know the uplinks, for diagnosis.
+    pub tc_filters: Vec<TcFilter>,
     /// Reason why some rules could not be read.
     pub unread: Option<String>,
 }

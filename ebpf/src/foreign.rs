@@ -1,0 +1,127 @@
+//! Reads what other tools have attached to a device: ingress filters, tcx programs, and qdiscs that
+//! cannot hold our programs. Nothing here changes a device, and all calls block.
+
+use std::collections::BTreeMap;
+use std::{fmt, io};
+
+use crate::clsact::{self, Qdisc};
+use crate::program::{AttachMode, Hook};
+use crate::{features, sys};
+
+/// Ethernet types that a filter may be limited to (`linux/if_ether.h`).
+const ETH_P_ALL: u16 = 0x0003;
+const ETH_P_IP: u16 = 0x0800;
+const ETH_P_IPV6: u16 = 0x86dd;
+const ETH_P_8021Q: u16 = 0x8100;
+const ETH_P_8021AD: u16 = 0x88a8;
+
+/// Filter or tcx program of another tool at the ingress of a device.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ForeignFilter {
+    /// Name for users, such as `tc filter u32 with pref 100`.
+    pub name: String,
+    /// True if it may see IPv4 packets.
+    pub sees_ipv4: bool,
+    /// True if it may see IPv6 packets.
+    pub sees_ipv6: bool,
+}
+
+impl ForeignFilter {
+    fn new(name: String, protocol: u16) -> Self {
+        // Our programs also take frames whose VLAN tag carries only a priority.
+        let sees_both = matches!(protocol, ETH_P_ALL | ETH_P_8021Q | ETH_P_8021AD);
+        Self {
+            name,
+            sees_ipv4: sees_both || protocol == ETH_P_IP,
+            sees_ipv6: sees_both || protocol == ETH_P_IPV6,
+        }
+    }
+}
+
+/// Qdisc of another tool that cannot hold all our clsact filters. Replacing it would remove that
+/// tool's filters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The qdisc `ingress`, which has no egress side.
+    IngressQdisc,
+    /// The egress filters are a shared block, which takes no filter for a single device.
+    SharedEgress,
+    /// The ingress filters are a shared block.
+    SharedIngress,
+}
+
+impl Obstacle {
+    fn of(qdisc: Qdisc) -> Option<Self> {
+        if qdisc.shares_ingress {
+            Some(Self::SharedIngress)
+        } else if qdisc.has_egress {
+            qdisc.shares_egress.then_some(Self::SharedEgress)
+        } else {
+            Some(Self::IngressQdisc)
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::IngressQdisc => "the qdisc ingress instead of clsact",
+            Self::SharedEgress => "a shared block of egress filters",
+            Self::SharedIngress => "a shared block of ingress filters",
+        })
+    }
+}
+
+/// Returns the obstacles by interface index. There are none with tcx, which needs no qdisc.
+///
+/// # Errors
+/// The kernel refused the list of qdiscs.
+pub fn obstacles(mode: AttachMode) -> io::Result<BTreeMap<u32, Obstacle>> {
+    if mode == AttachMode::Tcx || mode == AttachMode::Auto && features::has_tcx() {
+        return Ok(BTreeMap::new());
+    }
+    let qdiscs = clsact::qdiscs()?.into_iter();
+    Ok(qdiscs.filter_map(|qdisc| Some((qdisc.ifindex, Obstacle::of(qdisc)?))).collect())
+}
+
+/// Returns the filters and tcx programs of other tools at the ingress of a device, each name once.
+/// A missing device has none.
+///
+/// # Errors
+/// The kernel refused a list.
+pub fn ingress_filters(ifindex: u32) -> io::Result<Vec<ForeignFilter>> {
+    let mut filters = Vec::new();
+    for id in tcx_program_ids(ifindex)? {
+        let name = match sys::prog_info(id) {
+            Ok(info) => info.name(),
+            // The program has been detached and unloaded since the query.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => return Err(error),
+        };
+        if Hook::of_program(&name).is_none() {
+            let name = if name.is_empty() { id.to_string() } else { name };
+            filters.push(ForeignFilter::new(format!("tcx program {name}"), ETH_P_ALL));
+        }
+    }
+    for filter in clsact::others_at_ingress(ifindex)? {
+        let name = format!("tc filter {} with pref {}", filter.kind, filter.preference);
+        filters.push(ForeignFilter::new(name, filter.protocol));
+    }
+    filters.sort();
+    filters.dedup();
+    Ok(filters)
+}
+
+/// Returns the ids of all tcx programs at the ingress of a device, including ours. The kernel does
+/// not report changes of these, so a caller polls them with this single system call.
+///
+/// # Errors
+/// The kernel refused the query.
+pub fn tcx_program_ids(ifindex: u32) -> io::Result<Vec<u32>> {
+    // The kernel has no tcx, or the device is gone or has no program.
+    let is_absent = |code| matches!(code, libc::EINVAL | libc::ENODEV | libc::ENOENT);
+    match sys::tcx_ingress_programs(ifindex) {
+        Err(error) if error.raw_os_error().is_some_and(is_absent) => Ok(Vec::new()),
+        ids => ids,
+    }
+}
