@@ -21,7 +21,8 @@ pub const DNS_CLIENTS_PREFIX: u8 = 18;
 /// Bit of a client's address that is set if the task has asked inside its subnet (`SWN_DNS_ON_LINK`).
 pub const DNS_ON_LINK: u32 = 0x2000;
 /// Mark of all placeholder sockets. It identifies them in lists of sockets, and lets them pass the bind guard
-/// (`socket_guard.h`). They send no packets, so no routing rule sees it.
+/// (`socket_guard.h`). They send no packets, so no routing rule sees it. The mark does not prove that a socket is
+/// the daemon's: any process with `CAP_NET_ADMIN` can set it, and since Linux 5.17 also one with `CAP_NET_RAW`.
 pub const PLACEHOLDER_MARK: u32 = 0x7377_6e70;
 /// Address of the mesh for processes of the host.
 pub const MESH_SELF: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 1);

@@ -11,13 +11,18 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::time::{Duration, Instant};
 
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use swarmnet_ebpf::abi::PLACEHOLDER_MARK;
+use swarmnet_ebpf::alias::is_host_alias;
 
 use crate::firewall::write::nft_rules::PortAddress;
-use crate::netlink::diag_message::{TCP, UDP};
+use crate::netlink::diag_message::{Listener, TCP, UDP};
 use crate::netlink::sock_diag::SockDiag;
+
+/// Time in which a child process normally reaches `exec`. A predecessor that lives longer is in a hung process.
+const PREDECESSOR_LIFETIME: Duration = Duration::from_secs(5);
 
 /// Placeholder sockets of this node, by port and address.
 #[derive(Debug, Default)]
@@ -30,7 +35,9 @@ pub struct Placeholders {
 enum Hold {
     Socket(#[cfg_attr(not(test), expect(dead_code, reason = "it only has to stay open"))] Socket),
     /// A closed placeholder still has the port, in another process.
-    Predecessor,
+    Predecessor {
+        since: Instant,
+    },
     /// The protocol has no placeholders.
     Unneeded,
 }
@@ -43,7 +50,7 @@ impl Placeholders {
 
     /// Binds a placeholder to a port at an address. The kernel does not allow a socket for all
     /// addresses beside a socket for one address, so a placeholder of ours that is in the way is
-    /// closed first. While a closed placeholder still has the port, the port counts as held, and
+    /// closed first. While only a closed placeholder has the port, the port counts as held, and
     /// [`Self::replace_predecessors`] binds it later.
     ///
     /// # Errors
@@ -57,9 +64,10 @@ impl Placeholders {
         if let Entry::Vacant(place) = self.held.entry(at) {
             place.insert(match open(at) {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                    let is_ours = marked(at.protocol).iter().any(|other| overlap(*other, at));
+                    let is_ours = marked(at.protocol).iter().any(|other| overlap(*other, at))
+                        && !has_other_listener(at);
                     // A predecessor may have ended since the first attempt.
-                    if is_ours { Hold::Predecessor } else { open(at)? }
+                    if is_ours { Hold::Predecessor { since: Instant::now() } } else { open(at)? }
                 }
                 opened => opened?,
             });
@@ -69,7 +77,14 @@ impl Placeholders {
 
     /// True if a port is held only by a closed placeholder in another process.
     pub fn has_predecessors(&self) -> bool {
-        self.held.values().any(|hold| matches!(hold, Hold::Predecessor))
+        self.held.values().any(|hold| matches!(hold, Hold::Predecessor { .. }))
+    }
+
+    /// True if a predecessor is so recent that it will probably end in a moment.
+    pub fn expects_predecessor_to_end(&self, now: Instant) -> bool {
+        self.held.values().any(|hold| {
+            matches!(hold, Hold::Predecessor { since } if now < *since + PREDECESSOR_LIFETIME)
+        })
     }
 
     /// Binds the ports whose predecessors have ended. A port that cannot be bound is no longer held, so the next
@@ -80,7 +95,8 @@ impl Placeholders {
         }
         let alive = [marked(TCP), marked(UDP)].concat();
         self.held.retain(|at, hold| {
-            if !matches!(hold, Hold::Predecessor) || alive.iter().any(|other| overlap(*other, *at))
+            if !matches!(hold, Hold::Predecessor { .. })
+                || alive.iter().any(|other| overlap(*other, *at))
             {
                 return true;
             }
@@ -135,6 +151,14 @@ fn marked(protocol: u8) -> Vec<PortAddress> {
         .iter()
         .map(|socket| PortAddress { protocol, address: socket.address, port: socket.port })
         .collect()
+}
+
+/// True if a socket other than a placeholder receives IPv4 packets to the port at this address.
+fn has_other_listener(at: PortAddress) -> bool {
+    let listeners = SockDiag::open().and_then(|diag| diag.listeners()).unwrap_or_default();
+    listeners.iter().any(|&Listener { protocol, address, port, .. }| {
+        !is_host_alias(address) && overlap(PortAddress { protocol, address, port }, at)
+    })
 }
 
 fn open(at: PortAddress) -> io::Result<Hold> {
@@ -209,6 +233,16 @@ mod tests {
 
     fn tcp(address: Ipv4Addr, port: u16) -> PortAddress {
         PortAddress { protocol: TCP, address, port }
+    }
+
+    #[test]
+    fn a_predecessor_in_a_hung_process_is_not_expected_to_end() {
+        let since = Instant::now();
+        let held = [(tcp(Ipv4Addr::UNSPECIFIED, 80), Hold::Predecessor { since })].into();
+        let placeholders = Placeholders { held };
+        assert!(placeholders.expects_predecessor_to_end(since + Duration::from_secs(1)));
+        assert!(!placeholders.expects_predecessor_to_end(since + PREDECESSOR_LIFETIME));
+        assert!(placeholders.has_predecessors(), "the usual passes still try to bind the port");
     }
 
     #[test]

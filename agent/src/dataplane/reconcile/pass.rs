@@ -26,7 +26,7 @@ pub struct PassResult {
     pub waits_for_sandbox: bool,
 }
 
-/// Pause between two attempts to bind a port that a closed placeholder still has.
+/// Pause between the first attempts to bind a port that a closed placeholder still has.
 const PREDECESSOR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Reconciler {
@@ -48,7 +48,7 @@ impl Reconciler {
 
     /// Returns the longest time between two readings of the host.
     pub(crate) fn host_read_interval(&self) -> Duration {
-        if self.ports.placeholders.has_predecessors() {
+        if self.ports.placeholders.expects_predecessor_to_end(Instant::now()) {
             return PREDECESSOR_POLL_INTERVAL;
         }
         // The host's monitors do not see the namespace of the encrypted tunnel.

@@ -117,6 +117,23 @@ fn a_placeholder_is_bound_when_its_predecessor_is_gone() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn a_closed_placeholder_hides_no_program_at_another_address() {
+    for_each_protocol(async |directory, everywhere| {
+        let mut ports = start_daemon(directory);
+        let closed = PortAddress { address: Ipv4Addr::LOCALHOST, ..everywhere };
+        ports.placeholders.hold(closed).unwrap();
+        let _child = ChildWithSocket::start(&ports.placeholders, closed);
+        ports.placeholders.let_go(closed);
+        let other = PortAddress { address: Ipv4Addr::new(127, 0, 0, 2), ..everywhere };
+        let _socket = bind_as_other_program(other).unwrap();
+        assert!(ports.placeholders.hold(everywhere).is_err());
+        assert_eq!(owners_after_pass(&mut ports, everywhere).await.len(), 1);
+        ports.placeholders.hold(closed).expect("the program does not have this address");
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn a_socket_of_another_program_owns_its_port() {
     for_each_protocol(async |directory, at| {
         let _socket = bind_as_other_program(at).unwrap();
