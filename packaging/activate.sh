@@ -6,7 +6,6 @@ set -e
 getent group docker >/dev/null || groupadd --system docker
 [ "${1:-}" = upgrade ] || systemctl --quiet enable swarmnet.socket swarmnet-plugin.socket swarmnet.service
 if [ -d /run/systemd/system ]; then
-    /usr/lib/swarmnet/reload-network-managers.sh || true
     systemctl daemon-reload
     # The sockets stay open: a container may have mounted one, and docker commands wait for the new daemon.
     if [ "${1:-}" = upgrade ]; then verb=try-restart; else verb=restart; fi

@@ -364,10 +364,21 @@ is_as_before() { # host
     [ "$(on "$1" docker ps --format '{{.Names}}')" = plain ] || { echo "a plain container was stopped" >&2; exit 1; }
 }
 
+manager_files() { # host, directory: checks that the files for both network managers are there
+    on "$1" ls "$2"/systemd/network/00-swarmnet.network "$2"/NetworkManager/conf.d/00-swarmnet.conf
+}
+no_manager_files() { # host
+    local left
+    left=$(on "$1" find /etc /run /usr/lib -name '00-swarmnet.*') || true
+    [ -z "$left" ] || { echo "files for network managers are left: $left" >&2; exit 1; }
+}
+
 printf '\n== swarmnet is removed from node02\n'
+manager_files node02 /usr/lib
 on node02 docker run --detach --name plain page >/dev/null
 on node02 docker swarm leave --force
 reads node02 "$(block docs/guides/uninstall.md "apt-mark manual")"
+no_manager_files node02
 is_as_before node02
 
 printf '\n== it is installed again, and leaves the engine its socket\n'
@@ -388,9 +399,11 @@ by_hand() {
 }
 by_hand
 on node02 docker swarm init --advertise-addr 10.20.20.120 >/dev/null
+manager_files node02 /run
 reads node02 "$(block docs/reference/installation.md "docker swarm leave --force")"
 wait_for "docker commands reach the engine" reaches_engine node02
 reads node02 "$(block docs/reference/installation.md "systemctl disable --now swarmnet.service swarmnet.socket swarmnet-plugin.socket")"
+no_manager_files node02
 is_as_before node02
 by_hand
 reads node02 "apt install ./swarmnet_1.deb"

@@ -41,7 +41,6 @@ fi
 /usr/bin/swarmnet
 /usr/lib/firewalld/zones/swarmnet.xml
 /usr/lib/NetworkManager/conf.d/00-swarmnet.conf
-/usr/lib/swarmnet
 /usr/lib/systemd/network/00-swarmnet.network
 /usr/lib/systemd/system/*
 /usr/share/bash-completion/completions/swarmnet

@@ -10,6 +10,7 @@ mod kernel_options;
 mod network_managers;
 mod observe;
 pub(crate) mod preflight;
+mod processes;
 
 use crate::config::Config;
 
@@ -17,10 +18,6 @@ pub(crate) use judge::{CheckMark, Finding};
 
 /// Checks the machine without changing anything.
 pub(crate) async fn run(config: &Config, before_install: bool) -> Vec<Finding> {
-    let mut facts = observe::observe(config).await;
-    if before_install {
-        facts.network_managers.ignore_missing_files();
-        return judge::before_install(&facts);
-    }
-    judge::judge(&facts)
+    let facts = observe::observe(config).await;
+    if before_install { judge::before_install(&facts) } else { judge::judge(&facts) }
 }

@@ -1,10 +1,11 @@
 //! Finds the network managers of this host, and checks whether they leave swarmnet's interfaces alone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::judge::Finding;
+use super::processes::{self, StartTime};
 use crate::network_managers::{MANAGERS, NetworkManager, dhcpcd};
 
 /// Files with the process id of a dhcpcd for all interfaces. One for a single interface, as ifupdown starts it,
@@ -18,160 +19,217 @@ const DHCPCD_SERVICES: [&str; 2] =
 #[derive(Clone, Debug, Default)]
 pub(super) struct NetworkManagers {
     running: Vec<RunningManager>,
-    /// Configuration of a dhcpcd that runs or starts at boot; empty if it cannot be read.
-    dhcpcd: Option<String>,
+    dhcpcd: Option<Dhcpcd>,
 }
 
 #[derive(Clone, Debug)]
 struct RunningManager {
     manager: &'static NetworkManager,
     file: OurFile,
-    /// First of our interfaces that it manages now.
-    managed: Option<String>,
+    interfaces: OurInterfaces,
+}
+
+/// A dhcpcd for all interfaces, which runs or starts at boot.
+#[derive(Clone, Debug)]
+struct Dhcpcd {
+    /// Empty if it cannot be read.
+    configuration: String,
+    /// True if the configuration has changed since the running process started.
+    needs_restart: bool,
+}
+
+/// Relation of a manager to swarmnet's interfaces.
+#[derive(Clone, Debug)]
+enum OurInterfaces {
+    /// The host has none, as outside a swarm.
+    Absent,
+    Unmanaged,
+    /// Name of the first one that it manages.
+    Managed(String),
 }
 
 /// State of swarmnet's file in the configuration of a manager.
 #[derive(Clone, Debug)]
 enum OurFile {
     Missing,
-    Intact(PathBuf),
+    /// Intact, and older than the manager's process.
+    Loaded(PathBuf),
+    /// Intact, but newer than the process. A reload leaves no trace, so the manager may have read it.
+    Installed(PathBuf),
     Changed(PathBuf),
 }
 
 impl NetworkManagers {
     /// Reads the state of the managers. `own_interfaces` has the names of our interfaces by index.
     pub(super) fn observe(own_interfaces: &BTreeMap<u32, String>) -> Self {
-        let processes = process_names();
-        let running = MANAGERS.into_iter().filter(|manager| processes.contains(manager.process));
-        let exists = |path: &&str| Path::new(path).exists();
-        let has_dhcpcd = DHCPCD_SERVICES.iter().any(exists)
-            || (processes.contains("dhcpcd") && DHCPCD_PID_FILES.iter().any(exists));
+        let processes = processes::start_times();
+        let running = MANAGERS.into_iter().filter_map(|manager| {
+            let start = processes.get(manager.process)?;
+            Some(RunningManager::observe(manager, *start, own_interfaces))
+        });
         Self {
-            running: running
-                .map(|manager| RunningManager::observe(manager, own_interfaces))
-                .collect(),
-            dhcpcd: has_dhcpcd
-                .then(|| fs::read_to_string(dhcpcd::CONFIGURATION).unwrap_or_default()),
+            running: running.collect(),
+            dhcpcd: Dhcpcd::observe(processes.get("dhcpcd").copied()),
         }
     }
 
     /// Returns a finding for each manager.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let running = self.running.iter().map(RunningManager::finding);
-        running.chain(self.dhcpcd.as_deref().map(dhcpcd_finding)).collect()
-    }
-
-    /// Leaves out the managers that lack only the file which the installation brings.
-    pub(super) fn ignore_missing_files(&mut self) {
-        self.running.retain(|running| !matches!(running.file, OurFile::Missing));
+        running.chain(self.dhcpcd.as_ref().map(Dhcpcd::finding)).collect()
     }
 }
 
 impl RunningManager {
-    fn observe(manager: &'static NetworkManager, own_interfaces: &BTreeMap<u32, String>) -> Self {
+    fn observe(
+        manager: &'static NetworkManager,
+        start: StartTime,
+        own_interfaces: &BTreeMap<u32, String>,
+    ) -> Self {
+        let is_intact =
+            |path: &Path| fs::read_to_string(path).is_ok_and(|text| text == manager.content);
         let file = match manager.effective_file(Path::new("/")) {
             None => OurFile::Missing,
-            Some(path) if fs::read_to_string(&path).is_ok_and(|text| text == manager.content) => {
-                OurFile::Intact(path)
-            }
-            Some(path) => OurFile::Changed(path),
+            Some(path) if !is_intact(&path) => OurFile::Changed(path),
+            Some(path) if start.is_after_change_of(&path) => OurFile::Loaded(path),
+            Some(path) => OurFile::Installed(path),
         };
         let is_managed = |index: u32| {
             let state = fs::read_to_string(format!("{}/{index}", manager.state_directory));
             state.is_ok_and(|text| text.lines().any(|line| line.starts_with(manager.managed_line)))
         };
-        let managed = own_interfaces.iter().find(|(index, _)| is_managed(**index));
-        Self { manager, file, managed: managed.map(|(_, name)| name.clone()) }
+        let interfaces = match own_interfaces.iter().find(|(index, _)| is_managed(**index)) {
+            Some((_, name)) => OurInterfaces::Managed(name.clone()),
+            None if own_interfaces.is_empty() => OurInterfaces::Absent,
+            None => OurInterfaces::Unmanaged,
+        };
+        Self { manager, file, interfaces }
     }
 
     fn finding(&self) -> Finding {
-        let NetworkManager { name, file, reload_command, release_command, .. } = self.manager;
-        match (&self.file, &self.managed) {
+        let NetworkManager { name, file, reload_command, reload_effect, release_command, .. } =
+            self.manager;
+        let reload = format!("{reload_command}   # {reload_effect}");
+        match (&self.file, &self.interfaces) {
             (OurFile::Missing, _) => Finding::warning(
                 format!(
                     "{name} may configure swarmnet's interfaces, because /usr/lib/{file} is missing"
                 ),
-                format!("install the package, or start the daemon, then: {reload_command}"),
+                format!("install the package, or start the daemon, then: {reload}"),
             ),
             (OurFile::Changed(path), _) => Finding::warning(
                 format!(
                     "{name} may configure swarmnet's interfaces, because {} differs from the file of this release",
                     path.display()
                 ),
-                format!("remove the file, or reinstall the package, then: {reload_command}"),
+                format!("remove the file, or reinstall the package, then: {reload}"),
             ),
-            (OurFile::Intact(path), Some(interface)) => Finding::warning(
+            (
+                OurFile::Loaded(path) | OurFile::Installed(path),
+                OurInterfaces::Managed(interface),
+            ) => Finding::warning(
                 format!("{name} manages {interface}, and may delete its addresses and routes"),
                 format!(
-                    "{release_command}   # if this remains, another file overrides {}",
+                    "{release_command}   # {reload_effect}; if this warning remains, another file overrides {}",
                     path.display()
                 ),
             ),
-            (OurFile::Intact(path), None) => Finding::good(format!(
-                "{name} has a file that excludes swarmnet's interfaces: {}",
+            (OurFile::Installed(path), OurInterfaces::Absent) => Finding::warning(
+                format!(
+                    "{} excludes swarmnet's interfaces only after a reload or restart of {name}",
+                    path.display()
+                ),
+                format!("unless you have already reloaded it: {reload}"),
+            ),
+            (OurFile::Loaded(path), OurInterfaces::Absent) => Finding::good(format!(
+                "{name} has read the file that excludes swarmnet's interfaces: {}",
                 path.display()
             )),
+            (OurFile::Loaded(_) | OurFile::Installed(_), OurInterfaces::Unmanaged) => {
+                Finding::good(format!("{name} manages none of swarmnet's interfaces"))
+            }
         }
     }
 }
 
-fn dhcpcd_finding(configuration: &str) -> Finding {
-    let path = dhcpcd::CONFIGURATION;
-    if dhcpcd::excludes_our_interfaces(configuration) {
-        return Finding::good(format!("{path} excludes swarmnet's interfaces"));
+impl Dhcpcd {
+    /// Reads the state of dhcpcd. `start` is that of its oldest process.
+    fn observe(start: Option<StartTime>) -> Option<Self> {
+        let exists = |path: &&str| Path::new(path).exists();
+        let start = start.filter(|_| DHCPCD_PID_FILES.iter().any(exists));
+        let path = Path::new(dhcpcd::CONFIGURATION);
+        (start.is_some() || DHCPCD_SERVICES.iter().any(exists)).then(|| Self {
+            configuration: fs::read_to_string(path).unwrap_or_default(),
+            needs_restart: start.is_some_and(|start| !start.is_after_change_of(path)),
+        })
     }
-    Finding::warning(
-        "dhcpcd may configure swarmnet's interfaces, and route 169.254.0.0/16 into them",
-        format!("add this line at the top of {path}, and restart dhcpcd: {}", dhcpcd::deny_line()),
-    )
-}
 
-/// Returns the names of the processes in this network namespace. Managers in containers do not count.
-fn process_names() -> BTreeSet<String> {
-    let namespace = |process: &Path| fs::read_link(process.join("ns/net")).ok();
-    let own_namespace = namespace(Path::new("/proc/self"));
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries
-        .map(|entry| entry.path())
-        .filter(|process| namespace(process) == own_namespace)
-        .filter_map(|process| fs::read_to_string(process.join("comm")).ok())
-        .map(|name| name.trim_end().to_owned())
-        .collect()
+    fn finding(&self) -> Finding {
+        let path = dhcpcd::CONFIGURATION;
+        if !dhcpcd::excludes_our_interfaces(&self.configuration) {
+            let line = dhcpcd::deny_line();
+            return Finding::warning(
+                "dhcpcd may configure swarmnet's interfaces, and route 169.254.0.0/16 into them",
+                format!("add this line at the top of {path}, and restart dhcpcd: {line}"),
+            );
+        }
+        if self.needs_restart {
+            return Finding::warning(
+                format!(
+                    "{path} excludes swarmnet's interfaces, but has changed since dhcpcd started"
+                ),
+                "restart dhcpcd to apply it",
+            );
+        }
+        Finding::good(format!("{path} excludes swarmnet's interfaces"))
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::OurInterfaces::{Absent, Managed, Unmanaged};
     use super::*;
-    use crate::check_config::CheckMark;
+    use crate::check_config::CheckMark::{Good, Warning};
     use crate::network_managers::NETWORKD;
 
-    fn networkd(file: OurFile, managed: Option<&str>) -> NetworkManagers {
-        let managed = managed.map(str::to_owned);
-        let running = vec![RunningManager { manager: &NETWORKD, file, managed }];
-        NetworkManagers { running, dhcpcd: None }
-    }
-
-    fn marks(managers: &NetworkManagers) -> Vec<CheckMark> {
-        managers.findings().iter().map(|finding| finding.mark).collect()
+    fn networkd(file: fn(PathBuf) -> OurFile, interfaces: OurInterfaces) -> Finding {
+        RunningManager { manager: &NETWORKD, file: file("/file".into()), interfaces }.finding()
     }
 
     #[test]
-    fn a_running_manager_passes_only_with_our_file_and_without_our_interfaces() {
-        let intact = || OurFile::Intact("/file".into());
-        assert_eq!(marks(&NetworkManagers::default()), []);
-        assert_eq!(marks(&networkd(intact(), None)), [CheckMark::Good]);
-        assert_eq!(marks(&networkd(intact(), Some("swn-host"))), [CheckMark::Warning]);
-        assert_eq!(marks(&networkd(OurFile::Changed("/file".into()), None)), [CheckMark::Warning]);
-        assert_eq!(marks(&networkd(OurFile::Missing, None)), [CheckMark::Warning]);
+    fn a_host_without_managers_has_no_findings() {
+        assert_eq!(NetworkManagers::default().findings(), []);
     }
 
     #[test]
-    fn before_the_installation_only_dhcpcd_needs_the_operator() {
-        let mut managers =
-            NetworkManagers { dhcpcd: Some(String::new()), ..networkd(OurFile::Missing, None) };
-        managers.ignore_missing_files();
-        let [finding] = managers.findings().try_into().unwrap();
-        assert_eq!(finding.mark, CheckMark::Warning);
-        assert!(finding.remedy.ends_with(&dhcpcd::deny_line()), "{finding:?}");
+    fn a_manager_passes_if_it_has_read_our_file_or_leaves_our_interfaces_alone() {
+        assert_eq!(networkd(OurFile::Loaded, Absent).mark, Good);
+        assert_eq!(networkd(OurFile::Loaded, Unmanaged).mark, Good);
+        assert_eq!(networkd(OurFile::Installed, Unmanaged).mark, Good);
+    }
+
+    #[test]
+    fn other_managers_get_a_warning_with_the_effect_of_a_reload() {
+        for finding in [
+            networkd(OurFile::Installed, Absent),
+            networkd(OurFile::Installed, Managed("swn-host".to_owned())),
+            networkd(OurFile::Loaded, Managed("swn-host".to_owned())),
+            networkd(OurFile::Changed, Unmanaged),
+            networkd(|_| OurFile::Missing, Unmanaged),
+        ] {
+            assert_eq!(finding.mark, Warning, "{finding:?}");
+            assert!(finding.remedy.contains(NETWORKD.reload_effect), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn dhcpcd_passes_only_after_a_restart_with_our_line() {
+        let finding =
+            |configuration, needs_restart| Dhcpcd { configuration, needs_restart }.finding();
+        let without_line = finding(String::new(), false);
+        assert_eq!(without_line.mark, Warning);
+        assert!(without_line.remedy.ends_with(&dhcpcd::deny_line()), "{without_line:?}");
+        assert_eq!(finding(dhcpcd::deny_line(), true).mark, Warning);
+        assert_eq!(finding(dhcpcd::deny_line(), false).mark, Good);
     }
 }

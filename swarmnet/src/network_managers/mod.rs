@@ -1,9 +1,9 @@
 //! Keeps the host's network managers away from swarmnet's interfaces.
 //!
 //! systemd-networkd and NetworkManager read a file that the package installs below `/usr/lib`. Without the
-//! package, the daemon writes the same file below `/run`. It never reloads a manager, because that would also apply
-//! the operator's pending changes. dhcpcd has a single configuration file, which belongs to the operator, so
-//! `check-config` only names the line to add.
+//! package, the daemon writes the same file below `/run`. Neither reloads a manager, because that would also apply
+//! other pending changes and could interrupt the operator's interfaces. dhcpcd has a single configuration file, which
+//! belongs to the operator, so `check-config` only names the line to add.
 
 pub(crate) mod dhcpcd;
 pub(crate) mod interface_patterns;
@@ -34,6 +34,8 @@ pub(crate) struct NetworkManager {
     pub(crate) managed_line: &'static str,
     /// Command that makes it read the file.
     pub(crate) reload_command: &'static str,
+    /// Effect of that command on the rest of the host.
+    pub(crate) reload_effect: &'static str,
     /// Commands that make it release the interfaces that it has taken before it read the file.
     pub(crate) release_command: &'static str,
 }
@@ -46,6 +48,7 @@ pub(crate) static NETWORKD: NetworkManager = NetworkManager {
     state_directory: "/run/systemd/netif/links",
     managed_line: "NETWORK_FILE=",
     reload_command: "networkctl reload",
+    reload_effect: "may briefly reconfigure other interfaces whose files have changed",
     release_command: "networkctl reload",
 };
 
@@ -56,8 +59,10 @@ pub(crate) static NETWORK_MANAGER: NetworkManager = NetworkManager {
     content: include_str!("../../../packaging/NetworkManager/00-swarmnet.conf"),
     state_directory: "/run/NetworkManager/devices",
     managed_line: "managed=true",
-    reload_command: "systemctl reload NetworkManager",
-    release_command: "systemctl reload NetworkManager; nmcli device set INTERFACE managed no",
+    // `systemctl reload NetworkManager` would also rewrite /etc/resolv.conf.
+    reload_command: "nmcli general reload conf",
+    reload_effect: "also applies other changes to its configuration",
+    release_command: "nmcli general reload conf; nmcli device set INTERFACE managed no",
 };
 
 pub(crate) static MANAGERS: [&NetworkManager; 2] = [&NETWORKD, &NETWORK_MANAGER];
@@ -139,6 +144,9 @@ mod tests {
         assert!(has_line(NETWORK_MANAGER.content, &format!("match-device={devices}")));
         let manual = include_str!("../../../docs/concepts/networking.md");
         assert!(has_line(manual, &dhcpcd::deny_line()));
+        for manager in MANAGERS {
+            assert!(manual.contains(&format!("| `{}` |", manager.reload_command)));
+        }
     }
 
     #[test]
