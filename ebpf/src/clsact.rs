@@ -9,8 +9,8 @@ use netlink_packet_route::tc::{
 use nix::sys::socket::{setsockopt, sockopt};
 use nix::sys::time::TimeVal;
 use rtnetlink::packet_core::{
-    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_ALIGNTO, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer,
-    NetlinkMessage, NlasIterator, Parseable as _,
+    NLM_F_ACK, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NLMSG_ALIGNTO, NLMSG_DONE, NLMSG_ERROR,
+    NetlinkBuffer, NetlinkMessage, NlasIterator, Parseable as _,
 };
 use rtnetlink::sys::Socket;
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
@@ -21,6 +21,8 @@ const INGRESS: TcHandle = TcHandle { minor: TcHandle::MIN_INGRESS, ..TcHandle::C
 const EGRESS: TcHandle = TcHandle { minor: TcHandle::MIN_EGRESS, ..TcHandle::CLSACT };
 const DATAGRAM_BYTES_MAX: usize = 64 << 10;
 const TIMEOUT: TimeVal = TimeVal::new(5, 0);
+/// Most attempts at a request that a signal or a concurrent change interrupts.
+const ATTEMPTS_MAX: usize = 5;
 /// Length of `struct tcmsg`, and the types of the attributes that follow it (linux/rtnetlink.h).
 const HEADER_BYTES: usize = 20;
 const TCA_KIND: u16 = 1;
@@ -99,9 +101,15 @@ impl ClsactFilter {
         Hook::of_program(&self.program)
     }
 
+    /// Removes the filter; it is no error if the filter or its device is gone.
     fn delete(self) -> io::Result<()> {
         let message = TcMessage::from_parts(self.header, Vec::new());
-        request(RouteNetlinkMessage::DelTrafficFilter(message), NLM_F_ACK).map(drop)
+        match request(RouteNetlinkMessage::DelTrafficFilter(message), NLM_F_ACK) {
+            Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ENODEV)) => {
+                Ok(())
+            }
+            answers => answers.map(drop),
+        }
     }
 
     /// Returns `None` for a filter of another kind.
@@ -223,23 +231,80 @@ fn request(message: RouteNetlinkMessage, flags: u16) -> io::Result<Vec<Vec<u8>>>
     request.finalize();
     let mut bytes = vec![0; request.buffer_len()];
     request.serialize(&mut bytes);
+    for _ in 1..ATTEMPTS_MAX {
+        match exchange(&bytes) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            bodies => return bodies,
+        }
+    }
+    exchange(&bytes)
+}
+
+/// Makes one attempt at a request. Its socket is new, so it holds no rest of an earlier answer.
+fn exchange(request: &[u8]) -> io::Result<Vec<Vec<u8>>> {
     let socket = Socket::new(NETLINK_ROUTE)?;
     setsockopt(&socket, sockopt::ReceiveTimeout, &TIMEOUT)?;
-    socket.send(&bytes, 0)?;
+    socket.send(request, 0)?;
     let mut bodies = Vec::new();
     loop {
         let mut datagram = Vec::with_capacity(DATAGRAM_BYTES_MAX);
         socket.recv(&mut datagram, 0)?;
-        let mut rest = datagram.as_slice();
-        while let Ok(answer) = NetlinkBuffer::new_checked(rest) {
-            let code = answer.payload().first_chunk().map_or(0, |code| i32::from_ne_bytes(*code));
-            match answer.message_type() {
-                NLMSG_ERROR if code != 0 => return Err(io::Error::from_raw_os_error(-code)),
-                NLMSG_ERROR | NLMSG_DONE => return Ok(bodies),
-                _ => bodies.push(answer.payload().to_vec()),
+        if collect_answers(&datagram, &mut bodies)? {
+            return Ok(bodies);
+        }
+    }
+}
+
+/// Adds the bodies of a datagram's answers to a list. Returns true if the list is complete.
+fn collect_answers(datagram: &[u8], bodies: &mut Vec<Vec<u8>>) -> io::Result<bool> {
+    let mut rest = datagram;
+    while let Ok(answer) = NetlinkBuffer::new_checked(rest) {
+        if answer.flags() & NLM_F_DUMP_INTR != 0 {
+            let reason = "the tc objects changed while they were listed";
+            return Err(io::Error::new(io::ErrorKind::Interrupted, reason));
+        }
+        let code = answer.payload().first_chunk().map_or(0, |code| i32::from_ne_bytes(*code));
+        match answer.message_type() {
+            NLMSG_ERROR | NLMSG_DONE if code < 0 => {
+                return Err(io::Error::from_raw_os_error(-code));
             }
-            let length = answer.length().next_multiple_of(NLMSG_ALIGNTO.into());
-            rest = rest.get(length as usize..).unwrap_or_default();
+            NLMSG_ERROR | NLMSG_DONE => return Ok(true),
+            _ => bodies.push(answer.payload().to_vec()),
+        }
+        let length = answer.length().next_multiple_of(NLMSG_ALIGNTO.into());
+        rest = rest.get(length as usize..).unwrap_or_default();
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a message whose body is one number.
+    fn message(kind: u16, flags: u16, code: i32) -> Vec<u8> {
+        const LENGTH: u32 = 20;
+        let mut bytes = LENGTH.to_ne_bytes().to_vec();
+        bytes.extend(kind.to_ne_bytes());
+        bytes.extend(flags.to_ne_bytes());
+        // The sequence number and the port.
+        bytes.extend([0; 8]);
+        bytes.extend(code.to_ne_bytes());
+        bytes
+    }
+
+    #[test]
+    fn an_incomplete_list_is_an_error() {
+        let collect = |filter_flags, end_flags, code| {
+            let filter = message(libc::RTM_NEWTFILTER, filter_flags, 0);
+            let datagram = [filter, message(NLMSG_DONE, end_flags, code)].concat();
+            collect_answers(&datagram, &mut Vec::new())
+        };
+        assert!(collect(0, 0, 0).unwrap());
+        let failure = collect(0, 0, -libc::EMSGSIZE).unwrap_err();
+        assert_eq!(failure.raw_os_error(), Some(libc::EMSGSIZE));
+        for interrupted in [collect(NLM_F_DUMP_INTR, 0, 0), collect(0, NLM_F_DUMP_INTR, 0)] {
+            assert_eq!(interrupted.unwrap_err().kind(), io::ErrorKind::Interrupted);
         }
     }
 }
