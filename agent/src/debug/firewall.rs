@@ -152,15 +152,19 @@ impl HostFirewall {
             task.and_then(|endpoint| self.egress_alert(endpoint.address.ip(), host)),
         );
         alerts.extend(self.rules.unread.iter().map(|why| unread_alert(host, why)));
-        let filters = |family| mode.filters(!self.rules.foreign(family).is_empty());
+        // A qdisc can also send clients through netfilter, so the rules alone do not tell their path.
+        let netfilter = evidence.maps.get::<Conf>(&0)?.map_or(0, |conf| conf.netfilter);
+        let filters =
+            |family: Family| netfilter & family.pick(abi::NETFILTER_IPV4, abi::NETFILTER_IPV6) != 0;
         if ports.is_empty() {
             return Ok(alerts);
         }
-        if mode == FirewallMode::Bypass {
+        let is_bypassed = mode == FirewallMode::Bypass && netfilter == 0;
+        if is_bypassed {
             alerts.extend(self.bypass_alert(host));
         }
         let has_datagram_ports = ports.iter().any(|port| port.protocol != Protocol::Tcp);
-        let loses_replies = mode == FirewallMode::Bypass && has_datagram_ports;
+        let loses_replies = is_bypassed && has_datagram_ports;
         alerts.extend(self.qdisc_alerts(attach, loses_replies, host));
         for family in self.families().filter(|family| filters(*family)) {
             alerts.extend(self.broken_path(family, host));
@@ -240,9 +244,11 @@ impl HostFirewall {
                 "give {device} a clsact qdisc without shared blocks, and add your filters to that"
             );
             let (effect, remedy) = match obstacle {
-                Obstacle::SharedIngress => {
-                    ("swarmnet has no program there, so floating addresses do not work on it", fix)
-                }
+                Obstacle::SharedIngress => (
+                    "swarmnet has no program there, so floating addresses do not work on it, and all \
+                     clients pass through the firewall",
+                    fix,
+                ),
                 Obstacle::IngressQdisc | Obstacle::SharedEgress if loses_replies => (
                     "a container that sends from a published UDP or SCTP port gets no reply",
                     format!("set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, or {fix}"),

@@ -206,7 +206,6 @@ pub(crate) fn table() -> TableSpec {
         has_bridge_ports: false,
         is_conntrack_busy: false,
         protected: true,
-        is_tunnel_filtered: false,
         guest_bridges: ["lxdbr0".to_owned()].into(),
         forwards_ipv6: false,
         ipv6_underlay: false,

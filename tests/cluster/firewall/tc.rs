@@ -12,14 +12,16 @@ use crate::platforms::swarmnet;
 /// Port on node01, whose task runs on node02.
 const PORT: &str = "10.20.20.110:8080";
 const PORT6: &str = "[fd20::110]:8080";
+/// Port on node01 whose task runs there too, so that its clients do not depend on the tunnel.
+const LOCAL_PORT: &str = "10.20.20.110:8082";
+/// Requests that must all fail, because a single one could fail for another reason.
+const BLOCKED_REQUESTS: usize = 3;
 const BANNED6: &str = "fd20::51";
-/// Filters in classic BPF that drop the packets from `BANNED`, from `BANNED6`, and to the VXLAN port.
+/// Filters in classic BPF that drop the packets from `BANNED` and from `BANNED6`.
 const DROP_BANNED: &str =
     "protocol ip bpf da bytecode '4,32 0 0 26,21 0 1 169088051,6 0 0 2,6 0 0 4294967295'";
 const DROP_BANNED6: &str =
     "protocol ipv6 bpf da bytecode '4,32 0 0 34,21 0 1 81,6 0 0 2,6 0 0 4294967295'";
-const DROP_VXLAN: &str =
-    "protocol ip bpf da bytecode '4,40 0 0 36,21 0 1 4789,6 0 0 2,6 0 0 4294967295'";
 
 /// Attaches a tcx program to eth0 that drops the packets from `BANNED`, and pins its link.
 const TCX_PROGRAM: &str = r#"
@@ -58,7 +60,8 @@ own.recv(2000)
 
 pub(crate) fn filters_apply(lab: &Lab) {
     prepare(lab);
-    filters_see_clients_and_the_tunnel(lab);
+    filters_see_clients(lab);
+    a_shaper_sees_clients(lab);
     let has_tcx = !ingress_filters(lab).contains(Hook::Uplink.program());
     if has_tcx {
         lab.ok("node01", &["/usr/bin/python3", "-c", TCX_PROGRAM]);
@@ -78,7 +81,8 @@ pub(crate) fn filters_and_qdiscs_apply_with_clsact(engine: Engine) {
     let lab = Lab::on_engine(engine, "tc", &["--attach-mode", "clsact"]);
     lab.form();
     prepare(&lab);
-    filters_see_clients_and_the_tunnel(&lab);
+    filters_see_clients(&lab);
+    a_shaper_sees_clients(&lab);
     a_shared_block_applies(&lab);
     an_ingress_qdisc_gets_no_egress_program(&lab);
     lab.stop();
@@ -86,6 +90,7 @@ pub(crate) fn filters_and_qdiscs_apply_with_clsact(engine: Engine) {
 
 fn prepare(lab: &Lab) {
     lab.create(WHO);
+    lab.create("--name local --constraint node.hostname==node01 -p 8082:80 whoami");
     change_addresses(lab, "add");
     run(lab, "client", &format!("ip addr add {BANNED}/24 dev eth0"));
     run(lab, "client", &format!("ip addr add {BANNED6}/64 dev eth0 nodad preferred_lft 0"));
@@ -93,7 +98,7 @@ fn prepare(lab: &Lab) {
     await_filtered(lab, "node01", false);
 }
 
-fn filters_see_clients_and_the_tunnel(lab: &Lab) {
+fn filters_see_clients(lab: &Lab) {
     let mut open = Client::outside(lab, PORT).connect(1);
     add_filter(lab, "node01", DROP_BANNED);
     await_ban(lab);
@@ -103,27 +108,24 @@ fn filters_see_clients_and_the_tunnel(lab: &Lab) {
 
     add_filter(lab, "node01", DROP_BANNED6);
     wait_for("the IPv6 ban", || !reaches(lab, BANNED6, PORT6) && reaches(lab, CLIENT6, PORT6));
+    assert_blocked(lab, BANNED6, PORT6);
     await_filtered(lab, "node01", false);
     remove_filter(lab, "node01");
+}
 
-    add_filter(lab, "node02", DROP_VXLAN);
-    wait_for("the loss of the tunnel's packets", || !reaches(lab, CLIENT, PORT));
-    remove_filter(lab, "node02");
-    wait_for("the tunnel", || reaches(lab, CLIENT, PORT));
-
-    // A shaper's packets return from ifb behind all ingress programs. This one takes the tunnel too.
+/// A shaper's packets return from ifb behind all ingress programs.
+fn a_shaper_sees_clients(lab: &Lab) {
+    wait_for("the local task", || reaches(lab, CLIENT, LOCAL_PORT));
     let mut open = Client::outside(lab, PORT).connect(1);
     run(lab, "node01", "ip link add shaper up type ifb");
-    add_filter(
-        lab,
-        "node01",
-        "protocol ip u32 match u32 0 0 action mirred egress redirect dev shaper",
-    );
+    let redirect = "action mirred egress redirect dev shaper";
+    add_filter(lab, "node01", &format!("protocol ip u32 match ip src {CLIENT} {redirect}"));
     await_filtered(lab, "node01", true);
     open[0].request().unwrap();
-    assert!(reaches(lab, CLIENT, PORT));
+    assert!(reaches(lab, CLIENT, LOCAL_PORT));
     run(lab, "node01", "tc qdisc replace dev shaper root pfifo limit 0");
-    assert!(!reaches(lab, CLIENT, PORT), "the shaper's queue has no room");
+    assert_blocked(lab, CLIENT, LOCAL_PORT);
+    assert!(reaches(lab, BANNED, LOCAL_PORT), "the shaper takes only the other address");
     remove_filter(lab, "node01");
     open[0].request().unwrap();
 }
@@ -138,6 +140,14 @@ fn a_shared_block_applies(lab: &Lab) {
     await_ban(lab);
     await_status(lab, "eth0 has a shared block of ingress filters");
     assert_contains(&trace(lab), "tc filter bpf with pref 100 on eth0");
+
+    // Without a program on eth0, netfilter is the only path.
+    lab.set_options("node01", "firewall = \"bypass\"");
+    await_status(lab, "eth0 has a shared block of ingress filters");
+    await_ban(lab);
+    wait_for("the IPv6 client", || reaches(lab, CLIENT6, PORT6));
+    assert!(!swarmnet(lab, "master", "status").contains("firewall-bypassed"));
+    lab.set_options("node01", "firewall = \"auto\"");
 }
 
 fn an_ingress_qdisc_gets_no_egress_program(lab: &Lab) {
@@ -154,6 +164,13 @@ fn an_ingress_qdisc_gets_no_egress_program(lab: &Lab) {
     lab.set_options("node01", "firewall = \"bypass\"");
     await_status(lab, "eth0 has the qdisc ingress instead of clsact");
     assert_contains(&run(lab, "node01", "tc qdisc show dev eth0"), "qdisc ingress");
+
+    lab.set_options("node01", "firewall = \"auto\"");
+    await_filtered(lab, "node01", true);
+    // TCP ports need no egress program.
+    lab.docker("service rm who");
+    await_filtered(lab, "node01", false);
+    wait_for("the fast path", || reaches(lab, CLIENT, LOCAL_PORT));
 }
 
 fn add_filter(lab: &Lab, host: &str, filter: &str) {
@@ -173,8 +190,14 @@ fn ingress_filters(lab: &Lab) -> String {
 
 fn await_ban(lab: &Lab) {
     await_filtered(lab, "node01", true);
-    assert!(!reaches(lab, BANNED, PORT));
+    assert_blocked(lab, BANNED, PORT);
     wait_for("the client that is not banned", || reaches(lab, CLIENT, PORT));
+}
+
+fn assert_blocked(lab: &Lab, from: &str, to: &str) {
+    for _ in 0..BLOCKED_REQUESTS {
+        assert!(!reaches(lab, from, to), "{from} has reached {to}");
+    }
 }
 
 fn trace(lab: &Lab) -> String {

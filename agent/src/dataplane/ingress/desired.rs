@@ -94,7 +94,6 @@ pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
         node_bridges: node_bridges.map(|bridge| bridge.name.clone()).collect(),
         outer_bridges,
         protected: inputs.snapshot.protected,
-        is_tunnel_filtered: is_tunnel_filtered(inputs),
         forwards_ipv6: forwards_ipv6(inputs),
         has_endpoints: inputs.local_endpoints().next().is_some(),
         ipv6_underlay: inputs.has_ipv6_underlay(),
@@ -113,13 +112,8 @@ fn filtered(inputs: &Inputs) -> impl Iterator<Item = Family> {
 }
 
 fn is_filtered(inputs: &Inputs, family: Family) -> bool {
-    detours::filters_clients(&inputs.node_rules, &inputs.snapshot, family)
-}
-
-fn is_tunnel_filtered(inputs: &Inputs) -> bool {
-    let outer = || inputs.snapshot.outer_bridges(inputs.host_addr());
-    let is_local = |link: &Link| is_local(inputs, link, &outer());
-    detours::filters_tunnel(&inputs.node_rules, &inputs.snapshot, is_local)
+    let has_datagram_ports = || published(inputs).iter().any(|(protocol, _)| *protocol != TCP);
+    detours::filters_clients(&inputs.node_rules, &inputs.snapshot, family, has_datagram_ports)
 }
 
 /// True if IPv6 packets of tasks or clients pass the host's stack. Open connections need this way also
@@ -197,10 +191,9 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
 }
 
 /// Returns the UDP port for which the uplink program removes the outer packet; 0 if the host has
-/// IPsec policies for incoming packets, which only its stack checks, or if tc filters must see them.
+/// IPsec policies for incoming packets, because only the host's stack checks these.
 fn decap_port(inputs: &Inputs) -> Be16 {
-    let needs_stack = inputs.snapshot.protected || is_tunnel_filtered(inputs);
-    Be16::new(if needs_stack { 0 } else { inputs.data_path_port() })
+    Be16::new(if inputs.snapshot.protected { 0 } else { inputs.data_path_port() })
 }
 
 /// Returns the ports that services and tasks publish on this node, even if the node's rules close

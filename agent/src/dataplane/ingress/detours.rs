@@ -1,56 +1,43 @@
-//! Pure: decides which traffic leaves the fast path, so that the rules and filters of the operator apply to it.
+//! Pure: decides whether clients leave the fast path, because of the operator's rules, filters or qdiscs.
 
 use swarmnet_ebpf::foreign::Obstacle;
-use swarmnet_ebpf::program::Hook;
 
 use super::uplinks::uplinks;
 use crate::dataplane::inputs::node_rules::NodeRules;
-use crate::firewall::read::foreign::FirewallMode;
 use crate::netlink::family::Family;
-use crate::netlink::link::Link;
 use crate::netlink::snapshot::Snapshot;
 
 /// True if the clients of published ports pass the host's stack and netfilter.
-pub fn filters_clients(rules: &NodeRules, host: &Snapshot, family: Family) -> bool {
-    let needs_stack = |(link, _): (&Link, Hook)| {
-        let lacks_program = match rules.obstacles.get(&link.index) {
-            None => false,
-            Some(Obstacle::SharedIngress) => true,
-            // Without the egress program, only conntrack tells a client from a reply to a container
-            // behind NAT. No container is behind IPv6 NAT on a host that does not forward IPv6.
-            Some(Obstacle::IngressQdisc | Obstacle::SharedEgress) => {
-                family == Family::Ipv4 || host.forwards_ipv6
-            }
-        };
-        lacks_program || rules.tc_filters.contains(&(link.index, family))
-    };
-    let has_other_tools = !rules.tc_filters.is_empty() || !rules.obstacles.is_empty();
-    let has_rules = rules.foreign_rules.contains(&family);
-    rules.firewall.filters(has_rules || has_other_tools && uplinks(host).any(needs_stack))
-}
-
-/// True if VXLAN packets must pass the host's stack, because an uplink that would decapsulate them has
-/// filters. `is_local` is true for the bridges that lead to no node.
-pub fn filters_tunnel(
+/// `has_datagram_ports` tells whether the node publishes a UDP or SCTP port.
+pub fn filters_clients(
     rules: &NodeRules,
     host: &Snapshot,
-    is_local: impl Fn(&Link) -> bool,
+    family: Family,
+    has_datagram_ports: impl Fn() -> bool,
 ) -> bool {
-    // The programs decapsulate only IPv4 packets, and only on devices with Ethernet.
-    let is_affected = |(link, hook): (&Link, Hook)| {
-        rules.tc_filters.contains(&(link.index, Family::Ipv4))
-            && hook == Hook::Uplink
-            && !is_local(link)
+    let has_obstacle = |wanted: Obstacle| {
+        !rules.obstacles.is_empty()
+            && uplinks(host).any(|(link, _)| rules.obstacles.get(&link.index) == Some(&wanted))
     };
-    rules.firewall != FirewallMode::Bypass
-        && !rules.tc_filters.is_empty()
-        && uplinks(host).any(is_affected)
+    // Such an uplink has no program, so it has no fast path that `bypass` could choose.
+    if has_obstacle(Obstacle::SharedIngress) {
+        return true;
+    }
+    let has_filters = !rules.tc_filters.is_empty()
+        && uplinks(host).any(|(link, _)| rules.tc_filters.contains(&(link.index, family)));
+    // Without the egress program, only conntrack tells a client's datagram from a reply to a container
+    // behind NAT. No container is behind IPv6 NAT on a host that does not forward IPv6.
+    let lacks_egress = has_obstacle(Obstacle::IngressQdisc) || has_obstacle(Obstacle::SharedEgress);
+    let may_have_nat = family == Family::Ipv4 || host.forwards_ipv6;
+    let needs_conntrack = lacks_egress && may_have_nat && has_datagram_ports();
+    rules.firewall.filters(rules.foreign_rules.contains(&family) || has_filters || needs_conntrack)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::netlink::link::{Framing, LinkKind};
+    use crate::firewall::read::foreign::FirewallMode;
+    use crate::netlink::link::{Framing, Link, LinkKind};
 
     const ETH0: u32 = 2;
     const DOCKER0: u32 = 3;
@@ -75,57 +62,63 @@ mod tests {
         Snapshot { links: links.into(), ..Snapshot::default() }
     }
 
-    /// Names the traffic that passes the host's stack.
-    fn detours(rules: &NodeRules, host: &Snapshot) -> String {
-        let families = Family::BOTH.into_iter();
-        let clients = families.filter(|family| filters_clients(rules, host, *family));
-        let mut names: Vec<String> = clients.map(|family| family.to_string()).collect();
-        if filters_tunnel(rules, host, |link| link.index == DOCKER0) {
-            names.push("tunnel".to_owned());
-        }
-        names.join(" ")
+    /// Names the IP versions whose clients pass the host's stack.
+    fn detours(rules: &NodeRules, host: &Snapshot, has_datagram_ports: bool) -> String {
+        let is_filtered =
+            |family: &Family| filters_clients(rules, host, *family, || has_datagram_ports);
+        let families = Family::BOTH.into_iter().filter(is_filtered);
+        families.map(|family| family.to_string()).collect::<Vec<_>>().join(" ")
     }
 
     fn with_filter(ifindex: u32, family: Family) -> NodeRules {
         NodeRules { tc_filters: [(ifindex, family)].into(), ..NodeRules::default() }
     }
 
+    fn with_obstacle(ifindex: u32, obstacle: Obstacle) -> NodeRules {
+        NodeRules { obstacles: [(ifindex, obstacle)].into(), ..NodeRules::default() }
+    }
+
     #[test]
     fn a_filter_diverts_only_the_traffic_that_could_skip_it() {
-        assert_eq!(detours(&NodeRules::default(), &host()), "");
+        assert_eq!(detours(&NodeRules::default(), &host(), true), "");
         for (ifindex, family, expected) in [
-            (ETH0, Family::Ipv4, "IPv4 tunnel"),
+            (ETH0, Family::Ipv4, "IPv4"),
             (ETH0, Family::Ipv6, "IPv6"),
             (DOCKER0, Family::Ipv4, "IPv4"),
             (WG0, Family::Ipv4, "IPv4"),
             (BRIDGE_PORT, Family::Ipv4, ""),
         ] {
-            assert_eq!(detours(&with_filter(ifindex, family), &host()), expected, "{ifindex}");
+            let rules = with_filter(ifindex, family);
+            assert_eq!(detours(&rules, &host(), false), expected, "{ifindex}");
         }
     }
 
     #[test]
-    fn the_option_firewall_applies_to_filters() {
-        let filtered = with_filter(ETH0, Family::Ipv4);
+    fn bypass_applies_unless_an_uplink_has_no_program() {
         for (firewall, rules, expected) in [
-            (FirewallMode::Bypass, &filtered, ""),
-            (FirewallMode::Always, &filtered, "IPv4 IPv6 tunnel"),
-            (FirewallMode::Always, &NodeRules::default(), "IPv4 IPv6"),
+            (FirewallMode::Always, NodeRules::default(), "IPv4 IPv6"),
+            (FirewallMode::Bypass, with_filter(ETH0, Family::Ipv4), ""),
+            (FirewallMode::Bypass, with_obstacle(ETH0, Obstacle::IngressQdisc), ""),
+            (FirewallMode::Bypass, with_obstacle(ETH0, Obstacle::SharedIngress), "IPv4 IPv6"),
+            (FirewallMode::Bypass, with_obstacle(BRIDGE_PORT, Obstacle::SharedIngress), ""),
         ] {
-            assert_eq!(detours(&NodeRules { firewall, ..rules.clone() }, &host()), expected);
+            assert_eq!(detours(&NodeRules { firewall, ..rules }, &host(), true), expected);
         }
     }
 
     #[test]
-    fn netfilter_replaces_a_program_that_cannot_be_attached() {
-        for (obstacle, forwards_ipv6, expected) in [
-            (Obstacle::IngressQdisc, false, "IPv4"),
-            (Obstacle::IngressQdisc, true, "IPv4 IPv6"),
-            (Obstacle::SharedEgress, false, "IPv4"),
-            (Obstacle::SharedIngress, false, "IPv4 IPv6"),
+    fn netfilter_replaces_a_missing_program_only_if_a_port_needs_it() {
+        for (obstacle, forwards_ipv6, has_datagram_ports, expected) in [
+            (Obstacle::IngressQdisc, true, false, ""),
+            (Obstacle::IngressQdisc, false, true, "IPv4"),
+            (Obstacle::IngressQdisc, true, true, "IPv4 IPv6"),
+            (Obstacle::SharedEgress, true, false, ""),
+            (Obstacle::SharedEgress, false, true, "IPv4"),
+            (Obstacle::SharedIngress, false, false, "IPv4 IPv6"),
         ] {
-            let rules = NodeRules { obstacles: [(ETH0, obstacle)].into(), ..NodeRules::default() };
-            assert_eq!(detours(&rules, &Snapshot { forwards_ipv6, ..host() }), expected);
+            let host = Snapshot { forwards_ipv6, ..host() };
+            let rules = with_obstacle(ETH0, obstacle);
+            assert_eq!(detours(&rules, &host, has_datagram_ports), expected, "{obstacle}");
         }
     }
 }

@@ -114,7 +114,6 @@ pub fn try_firewall() -> Result<(), TrialError> {
         has_bridge_ports: true,
         is_conntrack_busy: true,
         protected: false,
-        is_tunnel_filtered: false,
         forwards_ipv6: false,
         ipv6_underlay: false,
         has_endpoints: true,

@@ -51,8 +51,6 @@ pub struct TableSpec {
     pub is_conntrack_busy: bool,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
-    /// True if VXLAN packets pass the host's stack because an uplink has tc filters.
-    pub is_tunnel_filtered: bool,
     /// True if the host forwards IPv6 for tasks or for clients.
     pub forwards_ipv6: bool,
     /// True if the node has containers on swarm networks. The first one brings a check at once: after a
@@ -129,7 +127,7 @@ impl TableSpec {
         chains.extend([published, clients, addresses, restoration]);
         chains.extend(has_input.then(|| self.input(ports.input())));
         if has_raw_chains {
-            chains.extend(self.raw_chains(self.protected || self.is_tunnel_filtered));
+            chains.extend(self.raw_chains(self.protected));
         }
         chains
     }
@@ -179,8 +177,8 @@ impl TableSpec {
 
     /// Returns the rule against VXLAN frames from containers and machines of this host, which are
     /// no nodes. The BPF programs on the bridges drop and count these frames, except for those with
-    /// a broadcast MAC address. While a bridge is new, or if the host has IPsec policies or tc
-    /// filters, the programs know no VXLAN port and drop no frames.
+    /// a broadcast MAC address. While a bridge is new, or if the host has IPsec policies, the
+    /// programs know no VXLAN port and drop no frames.
     fn foreign_vxlan_input(&self) -> String {
         format!("{} drop", self.foreign_vxlan_frames())
     }
@@ -289,7 +287,6 @@ mod tests {
             has_bridge_ports: false,
             is_conntrack_busy: false,
             protected: false,
-            is_tunnel_filtered: false,
             guest_bridges: BTreeSet::new(),
             forwards_ipv6: false,
             ipv6_underlay: false,
@@ -418,17 +415,6 @@ mod tests {
             !spec(&[80]).table(Family::Ipv4).script().contains("ipsec"),
             "kernels without it refuse the match"
         );
-    }
-
-    #[test]
-    fn the_table_guards_the_tunnel_while_tc_filters_see_its_packets() {
-        let has_guard = |is_tunnel_filtered| {
-            let spec = TableSpec { is_tunnel_filtered, filtered: vec![Family::Ipv4], ..spec(&[]) };
-            let script = spec.table(Family::Ipv4).script();
-            script.contains("udp dport 4789 fib saddr . iif oif missing drop")
-        };
-        assert!(has_guard(true));
-        assert!(!has_guard(false));
     }
 
     #[test]
