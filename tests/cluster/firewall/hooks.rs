@@ -3,6 +3,8 @@
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use swarmnet_tests::harness::engine::Engine;
+
 use super::run;
 use crate::lab::{Lab, address, assert_contains, wait_for};
 
@@ -13,13 +15,25 @@ fn hooks(lab: &Lab) -> String {
     lab.sh("node01", &format!("({chains}; {program}) | xargs")).stdout.trim().to_owned()
 }
 
-pub(crate) fn follow_the_state_of_the_node(lab: &Lab) {
+/// Runs a check in a new swarm. A shared lab may have the egress program, which stays attached
+/// after an earlier case has removed its UDP ports or firewall rules.
+fn in_new_lab(engine: Engine, name: &str, check: fn(&Lab)) {
+    let lab = Lab::on_engine(engine, name, &[]);
+    lab.form();
+    check(&lab);
+    lab.stop();
+}
+
+pub(crate) fn follow_the_state_of_the_node(engine: Engine) {
+    in_new_lab(engine, "hooks", check_each_state);
+}
+
+fn check_each_state(lab: &Lab) {
     let after = |line: &str, wanted: &str| {
         lab.ok("node01", &["bash", "-ec", line]);
         wait_for(&format!("the hooks {wanted:?} after {line}"), || hooks(lab) == wanted);
         lab.await_page("client", "http://node01:8080/");
     };
-    lab.form();
     lab.create("--name who --constraint node.hostname==node01 -p 8080:80 whoami");
     after("nft list table ip swarmnet", "");
     after("docker run -d --name guest whoami", "input");
@@ -40,8 +54,12 @@ pub(crate) fn follow_the_state_of_the_node(lab: &Lab) {
     );
 }
 
+pub(crate) fn keep_the_source_of_the_tunnel(engine: Engine) {
+    in_new_lab(engine, "snat", check_source_of_the_tunnel);
+}
+
 /// Other nodes would drop the frames of a node whose masquerading has given them another source.
-pub(crate) fn keep_the_source_of_the_tunnel(lab: &Lab) {
+fn check_source_of_the_tunnel(lab: &Lab) {
     const OTHER: &str = "10.20.20.111";
     run(lab, "node01", &format!("ip address add {OTHER}/24 dev eth0"));
     run(
@@ -61,8 +79,12 @@ pub(crate) fn keep_the_source_of_the_tunnel(lab: &Lab) {
     lab.ok("master", &["swarmnet", "status", "--wait", "20"]);
 }
 
+pub(crate) fn guard_the_tunnel_before_a_bridge_port_is_seen(engine: Engine) {
+    in_new_lab(engine, "guard", check_guard_of_the_tunnel);
+}
+
 /// A bridge gets its first port while the daemon hangs, so there is no chain `input`.
-pub(crate) fn guard_the_tunnel_before_a_bridge_port_is_seen(lab: &Lab) {
+fn check_guard_of_the_tunnel(lab: &Lab) {
     const GUEST: &str = "ip netns add guest
         ip link add guest up master docker0 type veth peer eth0 netns guest
         ip -n guest link set eth0 up
@@ -71,7 +93,6 @@ pub(crate) fn guard_the_tunnel_before_a_bridge_port_is_seen(lab: &Lab) {
         nft 'table ip seen { chain seen { type filter hook input priority 9;
             iifname docker0 udp dport 4789 counter; iifname docker0 udp dport 4790 counter; }; }'";
     const SEND: &str = "ip netns exec guest bash -c 'for port in 4789 4790; do echo > /dev/udp/172.17.0.1/$port; done'";
-    lab.form();
     wait_for("the table", || lab.sh("node01", "nft list table ip swarmnet").ok());
     let daemon = Pid::from_raw(lab.daemon_pid("node01").try_into().unwrap());
     kill(daemon, Signal::SIGSTOP).unwrap();
