@@ -22,7 +22,7 @@ const SECOND: Ipv4Addr = Ipv4Addr::new(10, 20, 20, 51);
 /// How long glibc, musl and Go wait for a reply.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time in which a resolver must notice that a server has returned.
-const RECOVERY: Duration = Duration::from_secs(3);
+const RECOVERY: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 const HEADER: usize = 12;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::question::Question;
 use super::upstream_answer::{Section, UpstreamAnswer};
-use crate::dns::message::{Rcode, SOA};
+use crate::dns::message::{OPT_TYPE, Rcode, SOA};
 
 /// Most answers in the cache.
 const ENTRIES_MAX: usize = 4_096;
@@ -67,7 +67,9 @@ fn life_of(found: &UpstreamAnswer, kind: u16) -> Option<Duration> {
     if found.is_truncated || !(is_good || found.has_code(Rcode::NoSuchName)) {
         return None;
     }
-    let shortest = found.section(Section::Answer).map(|record| record.ttl).min();
+    // The records of all sections are passed on. The TTL field of an OPT record holds flags.
+    let records = found.records.iter().filter(|record| record.kind != OPT_TYPE);
+    let shortest = records.map(|record| record.ttl).min();
     let positive = shortest.map(|ttl| Duration::from_secs(ttl.into()).min(LIFE_MAX));
     if is_good && found.section(Section::Answer).any(|record| record.kind == kind) {
         return positive;

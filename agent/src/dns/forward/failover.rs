@@ -16,6 +16,7 @@ use super::exchange;
 use super::liveness::Liveness;
 use super::question::{Content, Destination, Question};
 use super::upstream_answer::UpstreamAnswer;
+use crate::dns::message::Rcode;
 
 /// Silence of an upstream after which it is probed.
 const PROBE_AFTER: Duration = Duration::from_secs(1);
@@ -30,6 +31,10 @@ const DEADLINE: Duration = Duration::from_millis(4_500);
 /// Wait for an upstream that is down. It is asked together with the next one, so a nearby server
 /// that has just returned is not overtaken.
 const GRACE: Duration = Duration::from_millis(20);
+/// The same wait if the later upstream does not know the name, which may be an internal one.
+const GRACE_FOR_UNKNOWN_NAME: Duration = Duration::from_millis(150);
+/// The same wait if all later upstreams have failed.
+const GRACE_WITHOUT_ANSWER: Duration = Duration::from_secs(1);
 
 /// Answer that counts.
 pub(super) struct Outcome {
@@ -46,9 +51,13 @@ struct Attempt {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
-    Waiting { is_down: bool },
+    Waiting {
+        is_down: bool,
+    },
     Failed,
     Answered,
+    /// Answered with NXDOMAIN.
+    UnknownName,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +92,12 @@ pub(super) async fn ask(question: &Question, liveness: &Arc<Liveness>) -> Option
         match next_step(&attempts, destinations.len(), start.elapsed()) {
             Step::AskNext => {
                 let index = attempts.len();
-                let exchange =
-                    ask_one(&question.content, &destinations[index], liveness, index < last);
+                let exchange = ask_one(
+                    question.content.clone(),
+                    destinations[index].clone(),
+                    Arc::clone(liveness),
+                    index < last,
+                );
                 exchanges.push(async move { (index, exchange.await) });
                 let progress = Progress::Waiting { is_down: false };
                 attempts.push(Attempt { asked_at: start.elapsed(), progress });
@@ -94,14 +107,18 @@ pub(super) async fn ask(question: &Question, liveness: &Arc<Liveness>) -> Option
                 // An answer that has arrived takes precedence over a time that has passed.
                 biased;
                 Some((index, answer)) = exchanges.next() => {
-                    attempts[index].progress =
-                        if answer.is_some() { Progress::Answered } else { Progress::Failed };
+                    attempts[index].progress = Progress::of(answer.as_ref());
                     answers[index] = answer;
                 }
                 Ok(()) = outages.changed() => {}
                 () = sleep_until(start + time) => {}
             },
             Step::Use(index) => {
+                // A forwarder whose own upstream is stalled ignores the probe, but still answers
+                // internal names. Only the reply to an overtaken query shows that.
+                if index > 0 && !exchanges.is_empty() {
+                    liveness.await_late_replies(exchanges.for_each(|_| async {}));
+                }
                 let answer = answers[index].take()?;
                 return Some(Outcome { answer, is_from_first: index == 0 });
             }
@@ -112,23 +129,23 @@ pub(super) async fn ask(question: &Question, liveness: &Arc<Liveness>) -> Option
 
 /// Returns the answer of one upstream; `None` if it fails.
 async fn ask_one(
-    content: &Content,
-    destination: &Destination,
-    liveness: &Arc<Liveness>,
+    content: Content,
+    destination: Destination,
+    liveness: Arc<Liveness>,
     has_successor: bool,
 ) -> Option<UpstreamAnswer> {
-    let mut exchange = pin!(exchange::ask(content, destination));
+    let mut exchange = pin!(exchange::ask(&content, &destination));
     let result = if let Ok(result) = timeout(PROBE_AFTER, &mut exchange).await {
         result
     } else {
         if has_successor {
-            liveness.note_silence(destination);
+            liveness.note_silence(&destination);
         }
         exchange.await
     };
     match result {
         Ok(answer) => {
-            liveness.note_reply(destination);
+            liveness.note_reply(&destination);
             (!answer.is_failure()).then_some(answer)
         }
         Err(error) => {
@@ -140,29 +157,46 @@ async fn ask_one(
 
 /// Returns what to do at the time `now`. Each step first waits for the earlier upstreams.
 fn next_step(attempts: &[Attempt], server_count: usize, now: Duration) -> Step {
-    let answered = attempts.iter().position(|attempt| attempt.progress == Progress::Answered);
+    let answered = attempts
+        .iter()
+        .position(|attempt| matches!(attempt.progress, Progress::Answered | Progress::UnknownName));
     let step = match answered {
         Some(index) => Step::Use(index),
         None if attempts.len() < server_count => Step::AskNext,
         None => Step::GiveUp,
     };
+    let grace = match answered.map(|index| attempts[index].progress) {
+        Some(Progress::UnknownName) => GRACE_FOR_UNKNOWN_NAME,
+        Some(_) => GRACE,
+        None => GRACE_WITHOUT_ANSWER,
+    };
     let earlier = &attempts[..answered.unwrap_or(attempts.len())];
-    match earlier.iter().filter_map(|attempt| attempt.delays_until(step)).max() {
+    match earlier.iter().filter_map(|attempt| attempt.delays_until(step, grace)).max() {
         Some(time) if now < time => Step::WaitUntil(time),
         _ => step,
     }
 }
 
+impl Progress {
+    fn of(answer: Option<&UpstreamAnswer>) -> Self {
+        match answer {
+            Some(answer) if answer.has_code(Rcode::NoSuchName) => Self::UnknownName,
+            Some(_) => Self::Answered,
+            None => Self::Failed,
+        }
+    }
+}
+
 impl Attempt {
     /// Returns the time until which a step must wait for this upstream.
-    fn delays_until(&self, step: Step) -> Option<Duration> {
+    fn delays_until(&self, step: Step, grace: Duration) -> Option<Duration> {
         let Progress::Waiting { is_down } = self.progress else { return None };
         match (step, is_down) {
             (Step::AskNext, true) => None,
             (Step::AskNext, false) => Some(ASK_NEXT_AT.max(self.asked_at + TURN_MIN)),
             (Step::Use(_), false) => Some(TIMEOUT),
             (Step::GiveUp | Step::WaitUntil(_), false) => Some(DEADLINE),
-            (Step::Use(_) | Step::GiveUp | Step::WaitUntil(_), true) => Some(self.asked_at + GRACE),
+            (Step::Use(_) | Step::GiveUp | Step::WaitUntil(_), true) => Some(self.asked_at + grace),
         }
     }
 }
@@ -212,6 +246,8 @@ mod tests {
         assert_eq!(step(&[(0, DOWN)], 0), Step::AskNext);
         assert_eq!(step(&[(0, DOWN), (0, Answered)], 1), wait_until(20));
         assert_eq!(step(&[(0, DOWN), (0, Answered)], 20), Step::Use(1));
-        assert_eq!(step(&[(0, DOWN), (0, Failed), (1, Failed)], 20), Step::GiveUp);
+        assert_eq!(step(&[(0, DOWN), (0, Progress::UnknownName)], 20), wait_until(150));
+        assert_eq!(step(&[(0, DOWN), (0, Failed), (1, Failed)], 20), wait_until(1_000));
+        assert_eq!(step(&[(0, DOWN), (0, Failed), (1, Failed)], 1_000), Step::GiveUp);
     }
 }

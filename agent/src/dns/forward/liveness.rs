@@ -23,8 +23,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
 /// Time without questions for an upstream after which it is no longer probed.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
-/// Most upstreams that are probed at a time; each takes a socket. Others count as up.
+/// Most upstreams that are probed at a time; each takes a socket. Further ones of containers count
+/// as up.
 const SUSPECTS_MAX: usize = 1_024;
+/// Time for which a late reply is awaited, and the most questions that wait for one.
+const LATE_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+const LATE_QUESTIONS_MAX: usize = 256;
 
 /// Upstreams that have stopped replying.
 #[derive(Debug, Default)]
@@ -32,6 +36,7 @@ pub(super) struct Liveness {
     suspects: Mutex<BTreeMap<Destination, Suspect>>,
     outages: watch::Sender<()>,
     probes: TaskTracker,
+    late_questions: TaskTracker,
 }
 
 #[derive(Debug)]
@@ -59,10 +64,18 @@ impl Liveness {
         self.suspects().remove(destination);
     }
 
+    /// Lets the queries of an answered question continue for a short time, to note their replies.
+    pub(super) fn await_late_replies(&self, queries: impl Future<Output = ()> + Send + 'static) {
+        if self.late_questions.len() < LATE_QUESTIONS_MAX {
+            self.late_questions.spawn(timeout(LATE_REPLY_TIMEOUT, queries));
+        }
+    }
+
     /// Starts to probe an upstream, unless that is under way.
     pub(super) fn note_silence(self: &Arc<Self>, destination: &Destination) {
         let mut suspects = self.suspects();
-        if suspects.len() >= SUSPECTS_MAX || suspects.contains_key(destination) {
+        let is_full = destination.route.sandbox.is_some() && suspects.len() >= SUSPECTS_MAX;
+        if is_full || suspects.contains_key(destination) {
             return;
         }
         // A weak reference, because the task belongs to this value.
@@ -109,8 +122,8 @@ async fn observe(liveness: Weak<Liveness>, destination: Destination) {
     }
 }
 
-/// Asks for the name servers of the root zone without recursion, so that the upstream needs no
-/// other server to reply. A refusal is a reply, too.
+/// Asks for the name servers of the root zone without recursion, which most upstreams answer
+/// without another server. A refusal is a reply, too.
 async fn probe_until_reply(destination: &Destination) {
     let probe = Content { kind: NS, ..Content::default() };
     loop {

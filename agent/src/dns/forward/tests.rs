@@ -30,6 +30,8 @@ enum UpstreamBehaviour {
     Silent,
     /// Needs 300 ms for names that begin with `slow`, and ignores those that begin with `ignored`.
     Uneven,
+    /// A forwarder without its own upstream: answers only names that begin with `slow`, after 300 ms.
+    CutOff,
     /// Ignores datagrams.
     OnlyTcp,
     LosesTheFirst,
@@ -90,10 +92,11 @@ async fn serve_udp(
         match manner {
             UpstreamBehaviour::Silent | UpstreamBehaviour::OnlyTcp => {}
             UpstreamBehaviour::Uneven if name.starts_with("ignored") => {}
-            UpstreamBehaviour::Uneven if name.starts_with("slow") => {
+            UpstreamBehaviour::Uneven | UpstreamBehaviour::CutOff if name.starts_with("slow") => {
                 tokio::time::sleep(Duration::from_millis(300)).await;
                 socket.send_to(&reply.to_vec().unwrap(), from).await.unwrap();
             }
+            UpstreamBehaviour::CutOff => {}
             UpstreamBehaviour::LosesTheFirst if count == 0 => {}
             UpstreamBehaviour::Guessed => {
                 guess(&socket, &message, from).await;
@@ -173,6 +176,7 @@ fn reply_of(message: &Message, addr: Ipv4Addr, manner: UpstreamBehaviour) -> Mes
         }
         UpstreamBehaviour::Silent
         | UpstreamBehaviour::Uneven
+        | UpstreamBehaviour::CutOff
         | UpstreamBehaviour::OnlyTcp
         | UpstreamBehaviour::LosesTheFirst
         | UpstreamBehaviour::Guessed
@@ -298,6 +302,17 @@ async fn a_dead_upstream_costs_one_timeout_and_its_recovery_is_noticed() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(ask(&forwarder, &own, "slow.example A").await, "NoError 127.0.77.1");
+}
+
+#[tokio::test]
+async fn an_upstream_that_ignores_the_probe_is_up_again_with_its_late_reply() {
+    let (forwarder, _servers, own) =
+        with(&[UpstreamBehaviour::CutOff, UpstreamBehaviour::Negative(300)]).await;
+    assert_eq!(ask(&forwarder, &own, "outside.example A").await, "NXDomain");
+    let start = Instant::now();
+    while ask(&forwarder, &own, "slow.example A").await != "NoError 127.0.77.1" {
+        assert!(start.elapsed() < Duration::from_secs(10));
+    }
 }
 
 #[tokio::test]
@@ -463,6 +478,19 @@ fn kept(name: &str, size: usize, ttl: u32, at: Instant) -> (Arc<Question>, Arc<U
     let ports = Ports { udp: 53, tcp: 53 };
     let route = Route { sandbox: None, ports, transport: Transport::Udp };
     (Arc::new(Question { content, servers: Arc::new([]), route }), Arc::new(found))
+}
+
+#[test]
+fn an_answer_is_cached_no_longer_than_its_additional_records() {
+    let (question, found) = kept("\x01a\0", 4, 3_600, Instant::now());
+    let mut bytes = found.bytes.to_vec();
+    bytes[11] = 1;
+    bytes.extend([0, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 192, 0, 2, 1]);
+    let found = Arc::new(UpstreamAnswer::read(&bytes, &question.content, 0).unwrap());
+    let mut cache = Cache::default();
+    cache.put(&question, &found);
+    assert!(cache.get(&question, found.at + Duration::from_secs(4)).is_some());
+    assert!(cache.get(&question, found.at + Duration::from_secs(5)).is_none());
 }
 
 #[test]
