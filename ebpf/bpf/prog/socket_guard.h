@@ -12,7 +12,7 @@
 #define SOCK_REFUSE 0
 #define SOCK_ALLOW 1
 #define ADDRESS_IN_USE 98 /* EADDRINUSE */
-#define PLACEHOLDER_MARK 0x73776e70 /* of the daemon's own sockets; only a privileged process can set a mark */
+#define PLACEHOLDER_MARK 0x73776e70 /* of the daemon's own sockets; a mark needs CAP_NET_ADMIN or CAP_NET_RAW */
 #define MAPPED_PREFIX bpf_htonl(0x0000ffff)
 
 /* 1 if a program can choose the error of a call (Linux 6.1); else it is EPERM. Set at load and frozen. */
