@@ -96,21 +96,11 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let directories =
         NodeDirectories { bpffs: config.bpffs.clone(), state_dir: config.state_dir.clone() };
     let control = Arc::new(NodeControl::new(directories, &config, requests, status));
-    if let Some(addr) = config.metrics_addr {
-        match TcpListener::bind(addr).await {
-            Ok(listener) => {
-                let (control, stop) = (control.clone(), stop.clone());
-                let answer = move |stream| serve_metrics(stream, control.clone());
-                let serving = accept::serve(listener, METRICS_CONNECTIONS_MAX, answer);
-                tasks.spawn(until(stop, serving));
-            }
-            // A daemon without metrics is still useful.
-            Err(error) => tracing::error!(
-                %addr,
-                %error,
-                "metrics-addr cannot be used; the daemon runs without metrics"
-            ),
-        }
+    if let Some(listener) = metrics_listener(&config).await {
+        let metrics_control = control.clone();
+        let answer = move |stream| serve_metrics(stream, metrics_control.clone());
+        let serving = accept::serve(listener, METRICS_CONNECTIONS_MAX, answer);
+        tasks.spawn(until(stop.clone(), serving));
     }
     if let Some(addr) = config.page_addr {
         let (state_dir, socket) = (config.state_dir.clone(), config.socket.clone());
@@ -135,6 +125,15 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     plane.shutdown().await;
     Ok(())
+}
+
+/// Opens the socket for metrics, if one is configured. A daemon without metrics is still useful.
+async fn metrics_listener(config: &Config) -> Option<TcpListener> {
+    let addr = config.metrics_addr?;
+    let log = |error: &std::io::Error| {
+        tracing::error!(%addr, %error, "metrics-addr cannot be used; the daemon runs without metrics");
+    };
+    TcpListener::bind(addr).await.inspect_err(log).ok()
 }
 
 /// Returns the directory for the API's records of execs, which is beside the socket.

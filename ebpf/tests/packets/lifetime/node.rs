@@ -78,7 +78,9 @@ impl Node {
         let world = match path {
             Path::Ipv6Client => ipv6::dual_stack(),
             Path::PolicyRemote | Path::PolicyLocal => protected_task(),
-            _ => World::new(),
+            Path::MeshLocal | Path::EntryNode | Path::BackendNode | Path::Vip | Path::Hairpin => {
+                World::new()
+            }
         };
         world.mesh_to(&[if path == Path::EntryNode { 52 } else { 51 }]);
         world.vip_to(&[if path == Path::Hairpin { 43 } else { 41 }]);
@@ -128,7 +130,7 @@ impl Node {
         let all = match self.path {
             Path::PolicyRemote | Path::PolicyLocal => 1,
             Path::Ipv6Client => 3,
-            _ => 2,
+            Path::MeshLocal | Path::EntryNode | Path::BackendNode | Path::Vip | Path::Hairpin => 2,
         };
         self.protected_entries() == all
     }

@@ -79,10 +79,10 @@ impl<'a> Story<'a> {
             Ending::Closed | Ending::LastAckMissing | Ending::SecondFinMissing => {
                 self.transmit(first, "FA", 0);
                 self.exchange_data();
-                match ending {
-                    Ending::Closed => self.transmit(first.peer(), "FA", 0),
-                    Ending::LastAckMissing => self.transmit_unanswered(first.peer(), "FA", 0),
-                    _ => {}
+                if ending == Ending::Closed {
+                    self.transmit(first.peer(), "FA", 0);
+                } else if ending == Ending::LastAckMissing {
+                    self.transmit_unanswered(first.peer(), "FA", 0);
                 }
             }
             Ending::FinUnanswered => self.transmit_unanswered(first, "FA", 0),
