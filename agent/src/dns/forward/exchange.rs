@@ -1,12 +1,15 @@
 //! Sends a query to one upstream, from a new port and by the transport that the client has used.
+//!
+//! The other transport helps out if an answer is truncated or a connection cannot be made.
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
-use tokio::net::{TcpSocket, UdpSocket};
+use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::question::{Content, Destination, Route, random_id};
@@ -18,6 +21,8 @@ use crate::netlink::netns;
 const RESEND: Duration = Duration::from_secs(1);
 /// Time limit for fetching the whole of a truncated answer.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time without a connection after which a query by TCP is also sent by UDP.
+const CONNECT_PATIENCE: Duration = Duration::from_millis(500);
 /// Longest reply accepted by UDP, in bytes; upstreams are told a smaller size.
 const DATAGRAM_MAX: usize = 4_096;
 
@@ -26,16 +31,44 @@ const DATAGRAM_MAX: usize = 4_096;
 /// # Errors
 /// The upstream cannot be reached, or sends something else than the reply by TCP.
 pub(super) async fn ask(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
-    if to.route.transport == Transport::Tcp {
-        return by_tcp(content, to).await;
+    match to.route.transport {
+        Transport::Udp => prefer_udp(content, to).await,
+        Transport::Tcp => prefer_tcp(content, to).await,
     }
+}
+
+/// Asks by TCP, or by UDP where a firewall or the upstream allows only that.
+async fn prefer_tcp(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
+    let whole_by_udp = async {
+        let found = by_udp(content, to).await?;
+        if found.is_truncated {
+            Err(io::Error::from(io::ErrorKind::InvalidData))
+        } else {
+            Ok(found)
+        }
+    };
+    let mut connection = pin!(connect(to));
+    let stream = match timeout(CONNECT_PATIENCE, &mut connection).await {
+        Ok(Ok(stream)) => stream,
+        Ok(Err(_)) => return whole_by_udp.await,
+        Err(_) => tokio::select! {
+            Ok(stream) = connection => stream,
+            Ok(found) = whole_by_udp => return Ok(found),
+            else => return Err(io::ErrorKind::NotConnected.into()),
+        },
+    };
+    by_tcp(content, stream).await
+}
+
+async fn prefer_udp(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
     let found = by_udp(content, to).await?;
     if !found.is_truncated {
         return Ok(found);
     }
     // Many servers truncate to no records at all, and musl before 1.2.4 does not retry by TCP.
     // With the whole answer, such a client gets as many records as fit.
-    match timeout(COMPLETION_TIMEOUT, by_tcp(content, to)).await {
+    let completion = async { by_tcp(content, connect(to).await?).await };
+    match timeout(COMPLETION_TIMEOUT, completion).await {
         Ok(Ok(whole)) if !whole.is_failure() => Ok(whole),
         _ => Ok(found),
     }
@@ -82,10 +115,13 @@ async fn receive(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     }
 }
 
-async fn by_tcp(content: &Content, to: &Destination) -> io::Result<UpstreamAnswer> {
+async fn connect(to: &Destination) -> io::Result<TcpStream> {
     let address = to.server.socket_address(to.route.ports.tcp)?;
     let socket = open(&to.route, address, Type::STREAM).await?;
-    let mut stream = TcpSocket::from_std_stream(socket.into()).connect(address).await?;
+    TcpSocket::from_std_stream(socket.into()).connect(address).await
+}
+
+async fn by_tcp(content: &Content, mut stream: TcpStream) -> io::Result<UpstreamAnswer> {
     let id = random_id();
     let query = content.encode(id);
     let length = u16::try_from(query.len()).map_err(io::Error::other)?;
