@@ -198,7 +198,7 @@ static __always_inline struct ct_event ct_event_of(const struct pkt *p, __u32 fl
 
 /* Applies a packet that may change the state or the expiry of its flow. */
 static __always_inline int ct_advance(const struct ct_key *k, struct ct_val *v, const struct pkt *p,
-				      struct ct_event *event, __u32 now)
+				      struct ct_event *event)
 {
 	struct ct_flow *flow = SCRATCH(SCRATCH_LEAF, struct ct_flow);
 	struct ct_val *other;
@@ -217,7 +217,7 @@ static __always_inline int ct_advance(const struct ct_key *k, struct ct_val *v, 
 	ct_set_state(v, ct_transition(v->flags, event));
 	/* The flags are read again: they may now include the FIN that another CPU has seen. */
 	flow->val.flags = v->flags;
-	flow->val.expires = now + ct_timeout(p->proto, ct_state_of(flow->val.flags));
+	flow->val.expires = now_s() + ct_timeout(p->proto, ct_state_of(flow->val.flags));
 	v->expires = flow->val.expires;
 	/* A handshake of an earlier version lacks CT_UNCONFIRMED, and the server repeats its SYN+ACK. */
 	ct_keep(flow, other, !(p->tcp & TCP_SYN), may_take_over);
@@ -233,19 +233,17 @@ CHECKED_ONCE int ct_update(const struct ct_key *k, struct ct_val *v, const struc
 	struct ct_event event;
 	int is_renewed;
 	__u32 flags;
-	__u32 now;
 
 	if (!k || !v || !p || p->err)
 		return 0;
-	now = now_s();
 	if (p->tcp & TCP_ACK)
 		ct_record_ack(v, p, is_reply);
 	flags = v->flags;
-	is_renewed = v->expires == now + ct_timeout(p->proto, ct_state_of(flags));
+	is_renewed = v->expires == now_s() + ct_timeout(p->proto, ct_state_of(flags));
 	event = ct_event_of(p, flags, is_reply, is_renewed);
 	if (is_renewed && ct_transition(flags, &event) == flags)
 		return 0;
-	return ct_advance(k, v, p, &event, now);
+	return ct_advance(k, v, p, &event);
 }
 
 #endif /* SWN_CT_UPDATE_H */
