@@ -8,6 +8,12 @@ use crate::map::{Elements, MMAPABLE, MapError, MapId, MapType};
 use crate::shared_memory::SharedMemory;
 use crate::sys;
 
+/// Number of elements in the first read of a hash map. Most maps of a node are almost empty, and the daemon
+/// overwrites each buffer that it frees, so a larger buffer would become resident memory without need.
+const FIRST_BATCH: u32 = 64;
+/// Factor by which each further read is larger.
+const BATCH_GROWTH: u32 = 8;
+
 pub(super) struct OpenMap {
     pub(super) id: MapId,
     pub(super) fd: OwnedFd,
@@ -109,21 +115,23 @@ impl OpenMap {
         refused
     }
 
+    /// Reads the map in batches that grow to `chunk` elements.
     fn dump_hash(&self, chunk: u32, take: &mut dyn FnMut(Elements)) -> io::Result<()> {
-        let spec = self.id.spec();
-        let (key_size, value_size) = (spec.key_size as usize, spec.value_size as usize);
-        let (mut chunk, mut cursor) = (chunk, Vec::new());
-        let buffers =
-            |count: u32| [key_size, value_size].map(|size| vec![0; size * count as usize]);
-        let [mut keys, mut values] = buffers(chunk);
+        let key_size = self.id.spec().key_size as usize;
+        let value_size = self.id.spec().value_size as usize;
+        let mut batch = FIRST_BATCH.min(chunk);
+        let mut cursor = Vec::new();
+        let mut keys = Vec::new();
+        let mut values = Vec::new();
         loop {
+            keys.resize(key_size * batch as usize, 0);
+            values.resize(value_size * batch as usize, 0);
             let read =
-                sys::map_lookup_batch(self.fd.as_fd(), &mut cursor, &mut keys, &mut values, chunk);
+                sys::map_lookup_batch(self.fd.as_fd(), &mut cursor, &mut keys, &mut values, batch);
             let (count, end) = match read {
                 // The buffers are too small for one bucket of the hash map.
                 Err(error) if error.raw_os_error() == Some(libc::ENOSPC) => {
-                    chunk = chunk.saturating_mul(2);
-                    [keys, values] = buffers(chunk);
+                    batch = batch.saturating_mul(2);
                     continue;
                 }
                 other => other?,
@@ -135,6 +143,7 @@ impl OpenMap {
             if end {
                 return Ok(());
             }
+            batch = batch.saturating_mul(BATCH_GROWTH).min(chunk);
             std::thread::yield_now();
         }
     }

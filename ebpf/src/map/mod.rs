@@ -81,7 +81,7 @@ pub trait MapBackend: Send + Sync {
     fn update(&self, map: MapId, keys: &[u8], values: &[u8]) -> Result<(), MapError>;
     /// Removes `key`; returns false if the map had no such element.
     fn delete(&self, map: MapId, key: &[u8]) -> Result<bool, MapError>;
-    /// Passes all elements to `take`, about `chunk` at a time, and yields the CPU in between.
+    /// Passes all elements to `take`, up to about `chunk` at a time, and yields the CPU in between.
     fn dump(&self, map: MapId, chunk: u32, take: &mut dyn FnMut(Elements)) -> Result<(), MapError>;
     /// Stores one aligned word of an array element; BPF programs see all earlier writes before it.
     fn store_word(&self, map: MapId, index: u32, offset: u32, word: u64) -> Result<(), MapError>;
@@ -95,7 +95,7 @@ pub trait MapBackend: Send + Sync {
     fn capacity(&self, map: MapId) -> u32;
 }
 
-/// Number of elements that [`Maps::entries`] reads at a time.
+/// Highest number of elements that [`Maps::entries`] reads at a time.
 const DUMP_CHUNK: u32 = 4096;
 
 /// Handle to all maps of one data plane.

@@ -109,6 +109,25 @@ fn tables_of_the_agent_grow_up_to_their_limit() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn a_table_of_any_size_is_read_whole() {
+    let lab = Lab::new("gr", AttachMode::Auto);
+    let maps = lab.hosts[0].maps();
+    lab.hosts[0].run(move |_| {
+        let mut expected = maps.entries::<Eps>().unwrap();
+        // The sizes surround the ends of the first three batches.
+        for size in [63, 64, 65, 575, 576, 577, 4_671, 4_672, 4_673, 10_000] {
+            let present = u32::try_from(expected.len()).unwrap();
+            let added = (present..size).map(|number| (key(number), Ep::default()));
+            maps.set_many::<Eps>(added.clone()).unwrap();
+            expected.extend(added);
+            assert_eq!(maps.count(MapId::Eps).unwrap(), size as usize);
+            assert_eq!(maps.entries::<Eps>().unwrap(), expected, "{size} elements");
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn a_flow_table_grows_and_loses_no_flow() {
     let lab = serving("gf");
     assert!(!has_grown(&lab, MapId::CtNew));
