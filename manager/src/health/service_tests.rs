@@ -440,3 +440,29 @@ fn a_task_that_fails_during_the_check_does_not_hide_the_evidence_of_its_predeces
         assert_eq!(output_after("exit 4", is_last_read), None, "another error has another cause");
     }
 }
+
+#[test]
+fn the_log_line_of_a_starting_task_does_not_hide_an_oom_kill() {
+    let mut world = World::given(
+        "node n1 manager
+         service web
+         task web.1 t0 n1 failed desired=shutdown
+         task web.1 t1 n1 failed desired=shutdown at=1
+         task web.1 t2 n1 ready desired=ready at=2",
+    );
+    for id in ["t0", "t1"] {
+        edit_task(&mut world.tables, id, |task| task.status.err = Some("exit 137".to_owned()));
+    }
+    let output = |id: &str, is_oom_killed: bool| TaskOutput {
+        task: TaskId::from_text(id),
+        is_oom_killed,
+        health_check: None,
+        last_log_line: Some("loading".to_owned()),
+    };
+    // The node has read t1 while it was still starting.
+    let outputs = vec![output("t0", true), output("t1", false)];
+    let facts = ApplicationFacts { outputs, ..ApplicationFacts::default() };
+    let found = health_for(Role::Manager, &world, Duration::from_secs(3), facts);
+    assert_eq!(codes(&found), "✗tasks-failing");
+    assert!(found.findings[0].what.contains("memory"), "{}", found.findings[0].what);
+}

@@ -138,11 +138,14 @@ fn judge<'t>(
 }
 
 /// Returns the newest of the `failed` tasks that has the error of `task` and an output, or else `task`. In a crash
-/// loop, the last task has often failed after the nodes have read the outputs.
+/// loop, the last task has often failed after the nodes have read the outputs. Its output then cannot show an OOM
+/// kill, so an earlier one that does is preferred.
 fn with_output<'t>(evidence: &Evidence<'_>, task: &'t Task, failed: &[&'t Task]) -> &'t Task {
     let from_task = failed.iter().skip_while(|other| other.id != task.id);
-    let mut alike = from_task.take_while(|other| other.status.err == task.status.err);
-    alike.find(|other| evidence.outputs.contains_key(&other.id)).unwrap_or(&task)
+    let alike = from_task.take_while(|other| other.status.err == task.status.err);
+    let outputs = alike.filter_map(|other| Some((*other, evidence.outputs.get(&other.id)?)));
+    let best = outputs.min_by_key(|(_, output)| !output.is_oom_killed);
+    best.map_or(task, |(other, _)| other)
 }
 
 /// True for the slot of a global service on a node that no longer fits.
