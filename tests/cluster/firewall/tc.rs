@@ -131,11 +131,7 @@ fn a_shaper_sees_clients(lab: &Lab) {
 }
 
 fn a_shared_block_applies(lab: &Lab) {
-    run(
-        lab,
-        "node01",
-        "tc qdisc del dev eth0 clsact; tc qdisc add dev eth0 ingress_block 7 clsact",
-    );
+    replace_clsact(lab, "ingress_block 7 clsact");
     run(lab, "node01", &format!("tc filter add block 7 pref 100 {DROP_BANNED}"));
     await_ban(lab);
     await_status(lab, "eth0 has a shared block of ingress filters");
@@ -153,7 +149,7 @@ fn a_shared_block_applies(lab: &Lab) {
 fn an_ingress_qdisc_gets_no_egress_program(lab: &Lab) {
     start_whoami(lab, "client", "", 7001);
     run(lab, "node01", GUEST);
-    run(lab, "node01", "tc qdisc del dev eth0 clsact; tc qdisc add dev eth0 ingress");
+    replace_clsact(lab, "ingress");
     wait_for("the ingress program", || ingress_filters(lab).contains(Hook::Uplink.program()));
     let in_guest = ["ip", "netns", "exec", "guest", "/usr/bin/python3", "-c"];
     lab.ok("node01", &[in_guest.as_slice(), &[ASK_FROM_PUBLISHED_PORT]].concat());
@@ -171,6 +167,13 @@ fn an_ingress_qdisc_gets_no_egress_program(lab: &Lab) {
     lab.docker("service rm who");
     await_filtered(lab, "node01", false);
     wait_for("the fast path", || reaches(lab, CLIENT, LOCAL_PORT));
+}
+
+/// Gives the uplink of node01 another qdisc. A running daemon could restore `clsact` between the two commands.
+fn replace_clsact(lab: &Lab, qdisc: &str) {
+    lab.lab_ok(&["pause", "node01", "daemon"]);
+    run(lab, "node01", &format!("tc qdisc del dev eth0 clsact; tc qdisc add dev eth0 {qdisc}"));
+    lab.lab_ok(&["resume", "node01", "daemon"]);
 }
 
 fn add_filter(lab: &Lab, host: &str, filter: &str) {
