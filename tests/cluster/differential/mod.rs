@@ -22,40 +22,40 @@ use std::process::ExitCode;
 
 use swarmnet_tests::harness::engine::Engine;
 
-use pair::Pair;
+use pair::{ImageStore, Pair};
 
 /// Word that starts [`with_ipvs`].
 pub(crate) const VERB: &str = "same-as-docker-with-ipvs";
 
 pub(crate) fn with_ipvs() -> ExitCode {
-    Pair::judge(Engine::V28, "mesh", mesh::run);
+    Pair::judge(Engine::V28, "mesh", ImageStore::Classic, mesh::run);
     ExitCode::SUCCESS
 }
 
 pub(crate) fn service_specs(engine: Engine) {
-    Pair::judge(engine, "specs", specs::run);
+    Pair::judge(engine, "specs", ImageStore::Classic, specs::run);
 }
 
 pub(crate) fn standalone_containers(engine: Engine) {
-    Pair::judge(engine, "alone", standalone::run);
+    Pair::judge(engine, "alone", ImageStore::Usual, standalone::run);
 }
 
 pub(crate) fn container_fields(engine: Engine) {
-    Pair::judge(engine, "fields", containers::run);
+    Pair::judge(engine, "fields", ImageStore::Usual, containers::run);
 }
 
 pub(crate) fn host_profiles(engine: Engine) {
-    Pair::judge(engine, "hosts", profiles::run);
+    Pair::judge(engine, "hosts", ImageStore::Usual, profiles::run);
 }
 
 pub(crate) fn lifecycles(engine: Engine) {
-    Pair::judge(engine, "life", lifecycle::run);
+    Pair::judge(engine, "life", ImageStore::Classic, lifecycle::run);
 }
 
 pub(crate) fn external_names(engine: Engine) {
-    Pair::judge(engine, "dns", name_servers::run);
+    Pair::judge(engine, "dns", ImageStore::Usual, name_servers::run);
 }
 
 pub(crate) fn combinations(engine: Engine) {
-    Pair::judge(engine, "pairs", combinations::run);
+    Pair::judge(engine, "pairs", ImageStore::Classic, combinations::run);
 }

@@ -22,6 +22,16 @@ pub(super) const CREATE: &str =
 /// Image and command of a container that serves its `/etc` at port 8080.
 pub(super) const SERVER: &str = "busybox httpd -f -p 8080 -h /etc";
 
+/// Image store of the engines in both swarms.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ImageStore {
+    /// The lab's default for the engine.
+    Usual,
+    /// For sequences that restart or update tasks. Docker's agent cancels the creation of a container when its task
+    /// is told to start. With containerd's store, it takes the resulting error for a failure and rejects the task.
+    Classic,
+}
+
 pub(super) struct Pair {
     /// Docker's swarm, then ours.
     pub(super) swarms: [Swarm; 2],
@@ -38,10 +48,14 @@ pub(super) struct Pair {
 
 impl Pair {
     /// Runs the sequences; fails if a difference is not listed.
-    pub(super) fn judge(engine: Engine, name: &str, sequences: fn(&mut Self)) {
+    pub(super) fn judge(engine: Engine, name: &str, store: ImageStore, sequences: fn(&mut Self)) {
         let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
         let start = |(letter, options): (char, &[&str])| {
-            Swarm(Lab::on_engine(engine, &format!("diff-{letter}{name}"), options))
+            let mut options = options.to_vec();
+            if store == ImageStore::Classic {
+                options.extend(["--image-store", "classic"]);
+            }
+            Swarm(Lab::on_engine(engine, &format!("diff-{letter}{name}"), &options))
         };
         let mut pair = Self {
             swarms: [('d', &["--docker-swarm", "--no-daemon"][..]), ('s', &["--swarm"])].map(start),
