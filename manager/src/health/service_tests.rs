@@ -405,32 +405,51 @@ fn an_acknowledged_failure_does_not_count_as_running() {
     assert!(on_worker.omitted_services.is_empty());
 }
 
+/// Returns the finding about a service whose tasks t0 and t1 have failed with these errors.
+fn crash_loop_finding(given: &str, errors: [&str; 2], outputs: Vec<TaskOutput>) -> Finding {
+    let mut world = World::given(given);
+    for (id, error) in ["t0", "t1"].into_iter().zip(errors) {
+        edit_task(&mut world.tables, id, |task| task.status.err = Some(error.to_owned()));
+    }
+    let facts = ApplicationFacts { outputs, ..ApplicationFacts::default() };
+    let mut found = health_for(Role::Manager, &world, Duration::from_secs(3), facts);
+    assert_eq!(codes(&found), "✗tasks-failing");
+    found.findings.remove(0)
+}
+
+const FAILURES_IN_ONE_SLOT: &str = "
+    node n1 manager
+    service web
+    task web.1 t0 n1 failed desired=shutdown
+    task web.1 t1 n1 failed desired=shutdown at=1
+    task web.1 t2 n1 ready desired=ready at=2";
+
+const FAILURES_IN_TWO_SLOTS: &str = "
+    node n1 manager
+    service web replicas=2
+    task web.1 t0 n1 failed desired=shutdown
+    task web.2 t1 n1 failed desired=shutdown at=1
+    task web.1 t2 n1 ready desired=ready at=2
+    task web.2 t3 n1 ready desired=ready at=2";
+
+fn task_output(id: &str, last_log_line: Option<&str>) -> TaskOutput {
+    TaskOutput {
+        task: TaskId::from_text(id),
+        is_oom_killed: false,
+        health_check: None,
+        last_log_line: last_log_line.map(str::to_owned),
+    }
+}
+
 #[test]
 fn a_task_that_fails_during_the_check_does_not_hide_the_evidence_of_its_predecessor() {
     let output_after = |last_error: &str, is_last_read: bool| {
-        let mut world = World::given(
-            "node n1 manager
-             service web
-             task web.1 t0 n1 failed desired=shutdown
-             task web.1 t1 n1 failed desired=shutdown at=1
-             task web.1 t2 n1 ready desired=ready at=2",
-        );
-        edit_task(&mut world.tables, "t0", |task| task.status.err = Some("exit 3".to_owned()));
-        edit_task(&mut world.tables, "t1", |task| task.status.err = Some(last_error.to_owned()));
-        let output = TaskOutput {
-            task: TaskId::from_text("t0"),
-            is_oom_killed: false,
-            health_check: None,
-            last_log_line: Some("no config".to_owned()),
-        };
-        // The node has read t1 while it was still starting.
-        let empty =
-            TaskOutput { task: TaskId::from_text("t1"), last_log_line: None, ..output.clone() };
-        let outputs = [output].into_iter().chain(is_last_read.then_some(empty)).collect();
-        let facts = ApplicationFacts { outputs, ..ApplicationFacts::default() };
-        let found = health_for(Role::Manager, &world, Duration::from_secs(3), facts);
-        assert_eq!(codes(&found), "✗tasks-failing");
-        found.findings[0].output.clone()
+        let mut outputs = vec![task_output("t0", Some("no config"))];
+        if is_last_read {
+            // The node has read t1 while it was still starting.
+            outputs.push(task_output("t1", None));
+        }
+        crash_loop_finding(FAILURES_IN_ONE_SLOT, ["exit 3", last_error], outputs).output
     };
     for is_last_read in [false, true] {
         assert_eq!(
@@ -443,26 +462,11 @@ fn a_task_that_fails_during_the_check_does_not_hide_the_evidence_of_its_predeces
 
 #[test]
 fn the_log_line_of_a_starting_task_does_not_hide_an_oom_kill() {
-    let mut world = World::given(
-        "node n1 manager
-         service web
-         task web.1 t0 n1 failed desired=shutdown
-         task web.1 t1 n1 failed desired=shutdown at=1
-         task web.1 t2 n1 ready desired=ready at=2",
-    );
-    for id in ["t0", "t1"] {
-        edit_task(&mut world.tables, id, |task| task.status.err = Some("exit 137".to_owned()));
+    for given in [FAILURES_IN_ONE_SLOT, FAILURES_IN_TWO_SLOTS] {
+        let killed = TaskOutput { is_oom_killed: true, ..task_output("t0", Some("loading")) };
+        // The node has read t1 while it was still starting.
+        let starting = task_output("t1", Some("loading"));
+        let finding = crash_loop_finding(given, ["exit 137", "exit 137"], vec![killed, starting]);
+        assert!(finding.what.contains("memory"), "{given}\n{}", finding.what);
     }
-    let output = |id: &str, is_oom_killed: bool| TaskOutput {
-        task: TaskId::from_text(id),
-        is_oom_killed,
-        health_check: None,
-        last_log_line: Some("loading".to_owned()),
-    };
-    // The node has read t1 while it was still starting.
-    let outputs = vec![output("t0", true), output("t1", false)];
-    let facts = ApplicationFacts { outputs, ..ApplicationFacts::default() };
-    let found = health_for(Role::Manager, &world, Duration::from_secs(3), facts);
-    assert_eq!(codes(&found), "✗tasks-failing");
-    assert!(found.findings[0].what.contains("memory"), "{}", found.findings[0].what);
 }

@@ -6,7 +6,9 @@ use swarmnet_model::diagnostics::health::{Acknowledged, Finding};
 use swarmnet_model::diagnostics::remedies::ignore_command;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::RestartCondition;
-use swarmnet_model::{FindingCode, Service, TaskState, UpdateState, UpdateStatus, rules::warnings};
+use swarmnet_model::{
+    FindingCode, Service, Task, TaskState, UpdateState, UpdateStatus, rules::warnings,
+};
 
 use super::causes::{self, Cause};
 use super::evidence::Evidence;
@@ -88,8 +90,10 @@ fn failing_slots(
             None
         }
     });
+    // As within a slot, an OOM kill is better evidence than another output, and any output is better than none.
+    let oom_kill = |task: &Task| evidence.outputs.get(&task.id).map(|output| output.is_oom_killed);
     let (slot, task) = failing
-        .max_by_key(|(_, task)| (evidence.outputs.contains_key(&task.id), task.updated_at))
+        .max_by_key(|(_, task)| (oom_kill(task), task.updated_at))
         .filter(|_| healthy < wanted)?;
     let Cause { text, mut remedy, output } = causes::of(evidence, task);
     let running = slots.iter().filter(|slot| slot.is_running).count();

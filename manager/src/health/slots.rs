@@ -137,9 +137,9 @@ fn judge<'t>(
     Slot { condition, is_running: serving.is_some(), has_ended, recent_failures }
 }
 
-/// Returns the newest of the `failed` tasks that has the error of `task` and an output, or else `task`. In a crash
-/// loop, the last task has often failed after the nodes have read the outputs. Its output then cannot show an OOM
-/// kill, so an earlier one that does is preferred.
+/// Returns the newest of the `failed` tasks that has the error of `task` and shows an OOM kill, or else the newest
+/// with any output, or else `task`. In a crash loop, the last task has often failed after the nodes have read the
+/// outputs, so its output is missing or cannot show an OOM kill.
 fn with_output<'t>(evidence: &Evidence<'_>, task: &'t Task, failed: &[&'t Task]) -> &'t Task {
     let from_task = failed.iter().skip_while(|other| other.id != task.id);
     let alike = from_task.take_while(|other| other.status.err == task.status.err);
