@@ -72,7 +72,7 @@ test-matrix: ## the same tests with other kernels, compilers, engines, releases 
 	@$(INSTALL) build lab test kernels emulated-lab
 	@tests/run.sh matrix $(AREA)
 
-test-release: ## all that a release must pass: full tier, matrix, release files, setup, package, reboots, fuzzing (RESUME=1 continues)
+test-release: ## all that a release must pass: setup, release files, package, reboots, fuzzing, matrix, full tier (RESUME=1 continues)
 	@tests/release.sh
 
 in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)

@@ -20,14 +20,15 @@ part() { # make target, its variables
 # Otherwise, Ctrl-C would end only the current part.
 trap 'exit 130' INT
 begin_report release
-part test-full
-part test-matrix
+# A correction begins the whole run again, so the short parts and those that run least often come first.
 # These four use the program that users get. `test-setup` comes first, because it also builds an older version number.
 part test-setup PROFILE=dist
 part release PROFILE=dist
 part test-package PROFILE=dist
 part test-reboots PROFILE=dist
 part fuzz FUZZ_SECONDS=$FUZZ_SECONDS
+part test-matrix
+part test-full
 # The tiers have pointed this link to their own reports.
 link_latest_report
 end_report

@@ -69,7 +69,7 @@ END
         FAILING= RESUME=1 tests/release.sh"#);
     let started: Vec<&str> =
         text.lines().filter_map(|line| line.strip_prefix("running ")).collect();
-    assert_eq!(started, ["test-matrix RESUME=1", "test-setup RESUME=0"], "{text}");
+    assert_eq!(started, ["test-setup RESUME=0", "test-matrix RESUME=1"], "{text}");
     assert!(ok && text.contains("7 passed, 0 failed"), "{text}");
     assert_eq!(text.matches(" s  ok        make ").count(), 7, "{text}");
 }
