@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::facts::Facts;
-use super::pair::{CREATE, Pair};
+use super::pair::{CREATE, Pair, SERVER};
 use super::swarm::Swarm;
 
 const TASKS: [&str; 6] = [
@@ -41,6 +41,9 @@ pub(super) fn run(pair: &mut Pair) {
         pair.prepare("docker service rm app");
         pair.await_state(|swarm| swarm.sh("docker ps -aq").stdout.is_empty());
     }
+    // Docker connects a container's networks in a random order. If it begins with the bridge, the start fails
+    // unless the overlay is already on the node.
+    pair.prepare(&format!("docker run --detach --network front {SERVER}"));
     for options in ATTACHED {
         pair.begin_sequence();
         pair.prepare(&format!("docker create --name app {options} whoami"));
@@ -52,6 +55,7 @@ pub(super) fn run(pair: &mut Pair) {
     }
 }
 
+/// Returns the facts of the newest container.
 fn observe(swarm: &Swarm) -> Facts {
     let mut listed = swarm.get("/containers/json?all=1")[0].clone();
     let inspected = swarm.get(&format!("/containers/{}/json", listed["Id"].as_str().unwrap()));

@@ -130,6 +130,8 @@ impl Pair {
         }
         let accepted = results.iter().filter(|result| result.is_ok()).count();
         if accepted == 1 {
+            // The difference may be listed, and is then not shown when the caller fails.
+            println!("only one swarm accepts `{what}` (Docker, swarmnet): {results:?}");
             let fact = |result: Result<(), String>| {
                 Facts::default()
                     .text("answer", &result.err().unwrap_or_else(|| "accepted".to_owned()))
