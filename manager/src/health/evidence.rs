@@ -18,6 +18,15 @@ pub(super) struct Evidence<'a> {
     pub(super) unserved_packets: u64,
 }
 
+/// How well the output of a task explains its failure, from worst to best. In a crash loop, a task has often failed
+/// after its node has read the outputs, so its output is missing or cannot show an OOM kill.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OutputRank {
+    Missing,
+    Text,
+    OomKill,
+}
+
 impl<'a> Evidence<'a> {
     /// Collects what each node reports about its own tasks.
     pub(super) fn new(
@@ -67,6 +76,15 @@ impl<'a> Evidence<'a> {
     /// Returns the host for a finding about a task.
     pub(super) fn host_of(&self, task: &Task) -> &'a str {
         self.tables.node_of(task).map_or("swarm", Node::hostname)
+    }
+
+    /// Ranks the output of a task, for a choice among failures with the same error.
+    pub(super) fn output_rank(&self, task: &Task) -> OutputRank {
+        match self.outputs.get(&task.id) {
+            None => OutputRank::Missing,
+            Some(output) if output.is_oom_killed => OutputRank::OomKill,
+            Some(_) => OutputRank::Text,
+        }
     }
 }
 

@@ -470,3 +470,14 @@ fn the_log_line_of_a_starting_task_does_not_hide_an_oom_kill() {
         assert!(finding.what.contains("memory"), "{given}\n{}", finding.what);
     }
 }
+
+#[test]
+fn an_oom_kill_does_not_hide_the_output_of_a_newer_failure_with_another_error() {
+    for given in [FAILURES_IN_ONE_SLOT, FAILURES_IN_TWO_SLOTS] {
+        let killed = TaskOutput { is_oom_killed: true, ..task_output("t0", Some("loading")) };
+        let exited = task_output("t1", Some("no config"));
+        let finding = crash_loop_finding(given, ["exit 137", "exit 3"], vec![killed, exited]);
+        assert!(finding.what.contains("exit 3"), "{given}\n{}", finding.what);
+        assert_eq!(finding.output.as_deref(), Some("last log line: no config"), "{given}");
+    }
+}

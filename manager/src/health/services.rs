@@ -75,6 +75,26 @@ fn missing_tasks(evidence: &Evidence<'_>, service: &Service) -> Option<Finding> 
         .or_else(|| idle::exited_server(evidence, service, &slots))
 }
 
+/// Returns the failing slot and task that a finding describes. Each slot offers one task. The newest of these with an
+/// output, or else the newest of all, determines the error. Of the tasks with that error, the best output wins.
+fn failure_to_report<'s, 't>(
+    evidence: &Evidence<'_>,
+    slots: &'s [Slot<'t>],
+) -> Option<(&'s Slot<'t>, &'t Task)> {
+    let failing = slots.iter().filter_map(|slot| match slot.condition {
+        Condition::Failing(task) => Some((slot, task)),
+        Condition::Serving | Condition::Starting(_) | Condition::Idle | Condition::Exited(_) => {
+            None
+        }
+    });
+    let (_, newest) = failing
+        .clone()
+        .max_by_key(|(_, task)| (evidence.outputs.contains_key(&task.id), task.updated_at))?;
+    failing
+        .filter(|(_, task)| task.status.err == newest.status.err)
+        .max_by_key(|(_, task)| (evidence.output_rank(task), task.updated_at))
+}
+
 /// Returns a finding for a service whose tasks cannot start, or fail again and again.
 fn failing_slots(
     evidence: &Evidence<'_>,
@@ -84,17 +104,10 @@ fn failing_slots(
     let name = &service.spec.name;
     let wanted = slots::wanted(service, slots);
     let healthy = slots.iter().filter(|slot| matches!(slot.condition, Condition::Serving)).count();
-    let failing = slots.iter().filter_map(|slot| match slot.condition {
-        Condition::Failing(task) => Some((slot, task)),
-        Condition::Serving | Condition::Starting(_) | Condition::Idle | Condition::Exited(_) => {
-            None
-        }
-    });
-    // As within a slot, an OOM kill is better evidence than another output, and any output is better than none.
-    let oom_kill = |task: &Task| evidence.outputs.get(&task.id).map(|output| output.is_oom_killed);
-    let (slot, task) = failing
-        .max_by_key(|(_, task)| (oom_kill(task), task.updated_at))
-        .filter(|_| healthy < wanted)?;
+    if healthy >= wanted {
+        return None;
+    }
+    let (slot, task) = failure_to_report(evidence, slots)?;
     let Cause { text, mut remedy, output } = causes::of(evidence, task);
     let running = slots.iter().filter(|slot| slot.is_running).count();
     let mut what = format!("service {name} runs {running} of {wanted} tasks: {text}");

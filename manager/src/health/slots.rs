@@ -137,15 +137,12 @@ fn judge<'t>(
     Slot { condition, is_running: serving.is_some(), has_ended, recent_failures }
 }
 
-/// Returns the newest of the `failed` tasks that has the error of `task` and shows an OOM kill, or else the newest
-/// with any output, or else `task`. In a crash loop, the last task has often failed after the nodes have read the
-/// outputs, so its output is missing or cannot show an OOM kill.
+/// Returns `task`, or the newest of its `failed` predecessors that has the same error and a better output.
 fn with_output<'t>(evidence: &Evidence<'_>, task: &'t Task, failed: &[&'t Task]) -> &'t Task {
     let from_task = failed.iter().skip_while(|other| other.id != task.id);
     let alike = from_task.take_while(|other| other.status.err == task.status.err);
-    let outputs = alike.filter_map(|other| Some((*other, evidence.outputs.get(&other.id)?)));
-    let best = outputs.min_by_key(|(_, output)| !output.is_oom_killed);
-    best.map_or(task, |(other, _)| other)
+    // Of equal ranks, `min_by_key` returns the first, which is the newest.
+    alike.min_by_key(|other| Reverse(evidence.output_rank(other))).unwrap_or(&task)
 }
 
 /// True for the slot of a global service on a node that no longer fits.
