@@ -15,12 +15,12 @@ const TASKS: [&str; 6] = [
     "--network front --publish mode=host,published=18080,target=8080",
     "--publish mode=host,published=18080,target=80",
 ];
-const ATTACHED: [&str; 4] = [
+const ATTACHED: [&str; 3] = [
     "--network front --expose 9000-9001/udp",
     "--network closed",
     "--network front --publish 18080:80",
-    "--network front --network local",
 ];
+const ATTACHED_WITH_BRIDGE: &str = "--network front --network local";
 const FILTERS: [&str; 4] =
     ["expose=80", "expose=8000-9000/udp", "publish=18080", "expose=80 --filter publish=1"];
 
@@ -41,18 +41,24 @@ pub(super) fn run(pair: &mut Pair) {
         pair.prepare("docker service rm app");
         pair.await_state(|swarm| swarm.sh("docker ps -aq").stdout.is_empty());
     }
+    for options in ATTACHED {
+        compare_attached(pair, options);
+    }
     // Docker connects a container's networks in a random order. If it begins with the bridge, the start fails
     // unless the overlay is already on the node.
     pair.prepare(&format!("docker run --detach --network front {SERVER}"));
-    for options in ATTACHED {
-        pair.begin_sequence();
-        pair.prepare(&format!("docker create --name app {options} whoami"));
-        for verb in ["start", "pause", "unpause", "stop"] {
-            assert!(pair.command(&format!("docker {verb} app # {options}")));
-            pair.compare(observe);
-        }
-        pair.prepare("docker rm app");
+    compare_attached(pair, ATTACHED_WITH_BRIDGE);
+}
+
+/// Compares a container with these options in each of its states.
+fn compare_attached(pair: &mut Pair, options: &str) {
+    pair.begin_sequence();
+    pair.prepare(&format!("docker create --name app {options} whoami"));
+    for verb in ["start", "pause", "unpause", "stop"] {
+        assert!(pair.command(&format!("docker {verb} app # {options}")));
+        pair.compare(observe);
     }
+    pair.prepare("docker rm app");
 }
 
 /// Returns the facts of the newest container.
