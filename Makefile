@@ -73,7 +73,7 @@ test-matrix: ## the same tests with other kernels, compilers, engines, releases 
 	@tests/run.sh matrix $(AREA)
 
 test-release: ## all that a release must pass: setup, release files, package, reboots, fuzzing, matrix, full tier (RESUME=1 continues)
-	@tests/check-machine.sh build test lab history
+	@PROFILE=release tests/check-machine.sh build test lab history
 	@tests/release.sh
 
 in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)
@@ -133,7 +133,7 @@ test-debian-13: deps ## a published service on three emulated machines with Debi
 	@$(SUDO) env SUITE=trixie vagrant/test.sh machines publish
 
 test-setup: deps ## swarmnet setup and install.sh on three hosts with systemd and sshd
-	@$(INSTALL) build release machines
+	@$(INSTALL) release machines
 	@vagrant/two-releases.sh $(or $(PROFILE),dist)
 	@$(SUDO) vagrant/test.sh containers setup
 
