@@ -84,7 +84,7 @@ may_have_namespace_cookies() {
 check_kernel() {
     local option kind cgroups
     may_have_namespace_cookies || lacks "the kernel has no SO_NETNS_COOKIE" "boot one with the features of Linux 5.15"
-    for option in BPF_SYSCALL BPF_EVENTS CGROUP_BPF VETH VXLAN BRIDGE NF_TABLES OVERLAY_FS; do
+    for option in BPF_SYSCALL CGROUP_BPF VETH VXLAN BRIDGE NF_TABLES OVERLAY_FS; do
         may_have "$option" || lacks "the kernel is built without CONFIG_$option" "boot the kernel of a distribution"
     done
     for kind in veth bridge "vxlan external"; do

@@ -176,8 +176,8 @@ pub enum DataplaneError {
         source: Box<ProgramError>,
     },
     /// The loaded programs have no names, so their attachments could not be found again. aya omits
-    /// the names if the kernel cannot load a tracepoint program.
-    #[error("the eBPF programs load without their names: boot a kernel with CONFIG_BPF_EVENTS")]
+    /// the names for the rest of the process if its probe of the kernel fails once.
+    #[error("the eBPF programs were loaded without their names: start swarmnet again")]
     Unnamed,
     /// The object lacks a program.
     #[error("the object has no program {program}")]
@@ -262,7 +262,7 @@ impl Dataplane {
     ///
     /// # Errors
     /// `Pins` if `bpffs` is not a bpffs or contains a foreign map; `Load`, `Refused` or `Program`
-    /// if the kernel refuses the object; `Unnamed` if it lacks `CONFIG_BPF_EVENTS`.
+    /// if the kernel refuses the object; `Unnamed` if the programs get no names.
     pub fn load(options: &Options) -> Result<Self, DataplaneError> {
         Self::load_from(OBJECT, options)
     }

@@ -88,10 +88,10 @@ short_key() (
     "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✓ .*, from the source address of the route"
 )
 
-# A kernel without CONFIG_BPF_EVENTS. The error comes after the verifier has accepted every program.
-without_names() {
-    "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✗ .*load without their names.*CONFIG_BPF_EVENTS"
-    refuses_to_start "cannot start.*CONFIG_BPF_EVENTS"
+# A kernel without BTF and without CONFIG_BPF_EVENTS. Attached programs are found again by their names.
+small_kernel() {
+    "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✓ .* loads all eBPF programs and carries VXLAN packets"
+    run "$SWARMNET_TEST_ATTACH" all_walks_work_on_clsact detaching_removes
 }
 
 # Later checks find no BTF of the kernel, as on Raspberry Pi OS.

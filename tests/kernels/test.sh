@@ -46,8 +46,8 @@ on_kernel() { # suite
     local checks
     case $1,$part in
         *,packets) checks=(all_packets) ;;
-        no-btf,*) checks=(without_names) ;; # BTF decides only whether the programs load
         *,short) checks=(short_packets compilers serve) ;;
+        no-btf,) checks=(small_kernel serve) ;;
         bookworm,) checks=(all_packets compilers encryption clsact short_key hide_btf serve without_modules) ;;
         trixie,) checks=(packets compilers encryption tcx stacked serve) ;;
         *) checks=(packets compilers encryption tcx serve) ;;

@@ -69,8 +69,8 @@ fn the_check_of_the_machine_judges_the_kernel_by_its_features() {
     };
     let old_number = check(r#"uname() { [ "$1" = -s ] && echo Linux || echo 5.14.0-570.el9; }"#);
     assert!(!old_number.contains("5.14"), "{old_number}");
-    let no_events = check("zcat() { echo CONFIG_BPF_SYSCALL=y; }");
-    assert!(no_events.contains("without CONFIG_BPF_EVENTS"), "{no_events}");
+    let no_cgroup_bpf = check("zcat() { echo CONFIG_BPF_SYSCALL=y; }");
+    assert!(no_cgroup_bpf.contains("without CONFIG_CGROUP_BPF"), "{no_cgroup_bpf}");
     let no_cookies = check("perl() { return 1; }");
     assert!(no_cookies.contains("SO_NETNS_COOKIE"), "{no_cookies}");
 }

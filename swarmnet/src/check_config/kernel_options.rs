@@ -1,9 +1,8 @@
 //! Pure: options that swarmnet needs in a Linux kernel. Kernels of distributions have them all;
 //! those of small boards, or built at home, often lack some.
 
-const NEEDED: [&str; 15] = [
+const NEEDED: [&str; 14] = [
     "BPF_SYSCALL",
-    "BPF_EVENTS",
     "CGROUP_BPF",
     "NET_NS",
     "NET_CLS_ACT",
