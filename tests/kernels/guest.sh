@@ -89,6 +89,7 @@ short_key() (
 )
 
 # A kernel without BTF and without CONFIG_BPF_EVENTS. Attached programs are found again by their names.
+# User Mode Linux also refills the element caches of maps late, so the packet tests need repeated writes there.
 small_kernel() {
     "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✓ .* loads all eBPF programs and carries VXLAN packets"
     run "$SWARMNET_TEST_ATTACH" all_walks_work_on_clsact detaching_removes

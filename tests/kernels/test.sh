@@ -47,7 +47,7 @@ on_kernel() { # suite
     case $1,$part in
         *,packets) checks=(all_packets) ;;
         *,short) checks=(short_packets compilers serve) ;;
-        no-btf,) checks=(small_kernel serve) ;;
+        no-btf,) checks=(small_kernel short_packets serve) ;;
         bookworm,) checks=(all_packets compilers encryption clsact short_key hide_btf serve without_modules) ;;
         trixie,) checks=(packets compilers encryption tcx stacked serve) ;;
         *) checks=(packets compilers encryption tcx serve) ;;

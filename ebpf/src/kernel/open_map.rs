@@ -103,8 +103,8 @@ impl OpenMap {
         if result.is_ok() {
             return Ok(());
         }
-        // ENOMEM on a new NO_PREALLOC map is transient; single updates return the real error. After a
-        // refusal for lack of room, elements that the map has already can still change.
+        // Unlike a batch, a single update waits until a transient ENOMEM has passed. After a refusal
+        // for lack of room, elements that the map has already can still change.
         let mut refused = Ok(());
         for (key, value) in elements(self.id, keys, values).skip(done as usize) {
             match self.update_one(key, value) {

@@ -2,6 +2,7 @@
 
 #![expect(unsafe_code, reason = "bpf(2) takes raw pointers")]
 
+mod refill;
 pub(crate) mod test_run;
 
 use std::ffi::CString;
@@ -10,6 +11,7 @@ use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, FromRawFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
+use self::refill::Refill;
 use crate::map::MapSpec;
 
 const MAP_CREATE: u32 = 0;
@@ -260,17 +262,20 @@ pub(crate) fn map_lookup(map: BorrowedFd<'_>, key: &[u8], value: &mut [u8]) -> i
 
 /// Creates or replaces an element.
 pub(crate) fn map_update(map: BorrowedFd<'_>, key: &[u8], value: &[u8]) -> io::Result<()> {
-    let (key, value) = (addr(key), addr(value));
-    bpf(MAP_UPDATE, &mut ElemAttr { map_fd: raw(map), key, value, ..Default::default() })?;
-    Ok(())
+    const ANY: u64 = 0;
+    write_element(map, key, value, ANY)
 }
 
 /// Creates an element; fails with `AlreadyExists` if the map has the key.
 pub(crate) fn map_insert(map: BorrowedFd<'_>, key: &[u8], value: &[u8]) -> io::Result<()> {
     const NOEXIST: u64 = 1;
-    let (key, value) = (addr(key), addr(value));
-    bpf(MAP_UPDATE, &mut ElemAttr { map_fd: raw(map), key, value, flags: NOEXIST, pad: 0 })?;
-    Ok(())
+    write_element(map, key, value, NOEXIST)
+}
+
+fn write_element(map: BorrowedFd<'_>, key: &[u8], value: &[u8], flags: u64) -> io::Result<()> {
+    static REFILL: Refill = Refill::new();
+    let mut attr = ElemAttr { map_fd: raw(map), key: addr(key), value: addr(value), flags, pad: 0 };
+    REFILL.retry(|| bpf(MAP_UPDATE, &mut attr).map(drop))
 }
 
 /// Removes an element.
@@ -306,7 +311,12 @@ pub(crate) fn map_update_batch(
         ..Default::default()
     };
     let result = bpf(MAP_UPDATE_BATCH, &mut attr).map(drop);
-    let done = if result.is_ok() { count } else { attr.count.min(count) };
+    let done = match result {
+        Ok(()) => count,
+        Err(_) if attr.count < count => attr.count,
+        // If the call fails before the first element, the kernel can leave the count unchanged.
+        Err(_) => 0,
+    };
     (done, result)
 }
 
