@@ -425,7 +425,9 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("plugin.json");
             std::fs::copy(stored.unwrap().path().join("agent/plugin.json"), &path).unwrap();
-            let boot = "84991f3d-50a3-4c60-8957-f18383b53d48";
+            let document: serde_json::Value =
+                serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+            let boot = document["boot_id"].as_str().unwrap();
             let journal = JournalFile::open(path, boot).unwrap().read();
             assert!(journal.networks.len() >= 3 && journal.joined().count() >= 6);
         }
