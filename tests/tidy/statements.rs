@@ -49,10 +49,16 @@ fn is_a_test(case: &str) -> bool {
     let Some((path, function)) = case.split_once("::") else { return false };
     if let Some(file) = path.strip_prefix("tests/cluster/") {
         let module = file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
-        let mut areas = fs::read_dir(super::root().join("tests/cluster/cases")).unwrap();
-        let mentions = [')', ','].map(|end| format!("({module}::{function}{end}"));
-        let has_case = |list: String| mentions.iter().any(|mention| list.contains(mention));
-        return areas.any(|area| has_case(fs::read_to_string(area.unwrap().path()).unwrap()));
+        let whole = format!("{module}::{function}");
+        // A list names the function with its area, or without.
+        let (_, in_area) = whole.split_once("::").unwrap();
+        let mentions = [whole.as_str(), in_area]
+            .map(|name| [format!("({name})"), format!("({name},")])
+            .concat();
+        return fs::read_dir(super::root().join("tests/cluster"))
+            .unwrap()
+            .filter_map(|area| fs::read_to_string(area.unwrap().path().join("mod.rs")).ok())
+            .any(|list| mentions.iter().any(|mention| list.contains(mention)));
     }
     let text = fs::read_to_string(super::root().join(path)).unwrap_or_default();
     let Some((before, _)) = text.split_once(&format!("fn {function}(")) else { return false };

@@ -20,15 +20,29 @@ mod swarm;
 
 use std::process::ExitCode;
 
-use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::engine::Engine::{self, V28};
 
 use pair::{ImageStore, Pair};
+
+use crate::runner::case::Body::OwnLab;
+use crate::runner::case::{Case, full};
+
+#[rustfmt::skip]
+pub(crate) const CASES: &[Case] = &[
+    full("same_as_docker_for_service_specs", OwnLab(service_specs)).on(&[V28]),
+    full("same_as_docker_for_standalone_containers", OwnLab(standalone_containers)).on(&[V28]),
+    full("same_as_docker_for_container_fields", OwnLab(container_fields)).on(&[V28]),
+    full("same_as_docker_for_lifecycles", OwnLab(lifecycles)).on(&[V28]),
+    full("same_as_docker_for_host_profiles", OwnLab(host_profiles)).on(&[V28]),
+    full("same_as_docker_for_external_names", OwnLab(external_names)).on(&[V28]).timed(),
+    full("same_as_docker_for_combinations", OwnLab(combinations)).on(&[V28]).timed(),
+];
 
 /// Word that starts [`with_ipvs`].
 pub(crate) const VERB: &str = "same-as-docker-with-ipvs";
 
 pub(crate) fn with_ipvs() -> ExitCode {
-    Pair::judge(Engine::V28, "mesh", ImageStore::Classic, mesh::run);
+    Pair::judge(V28, "mesh", ImageStore::Classic, mesh::run);
     ExitCode::SUCCESS
 }
 

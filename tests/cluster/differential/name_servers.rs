@@ -15,8 +15,8 @@ use swarmnet_tests::harness::clients::Client;
 use super::facts::Facts;
 use super::pair::{CREATE, Pair, SERVER};
 use super::swarm::Swarm;
-use crate::churn::query;
 use crate::lab::within;
+use crate::network::churn::query;
 
 const FIRST: Ipv4Addr = Ipv4Addr::new(10, 20, 20, 50);
 const SECOND: Ipv4Addr = Ipv4Addr::new(10, 20, 20, 51);

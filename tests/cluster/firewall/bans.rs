@@ -5,8 +5,8 @@ use std::time::Duration;
 use swarmnet_tests::harness::clients::{Client, Connection};
 
 use super::{BANNED, WHO, await_filtered, reaches, run};
-use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{CLIENT, Lab, wait_for, within};
+use crate::mesh::ipv6::{CLIENT6, change_addresses};
 
 /// A remote task, a local task, and a port in host mode.
 const PORTS: [&str; 3] = ["10.20.20.110:8080", "10.20.20.120:8080", "10.20.20.120:8081"];

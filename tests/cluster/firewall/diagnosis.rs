@@ -2,7 +2,7 @@
 
 use super::{MANUAL, WHO, await_filtered, await_status, run};
 use crate::lab::{Lab, assert_contains};
-use crate::platforms::swarmnet;
+use crate::platforms::products::swarmnet;
 
 /// Script of an authorization plugin that allows every request.
 const PLUGIN: &str = r#"mkdir -p /run/docker/plugins; cat >/run/plugin.conf <<'END'

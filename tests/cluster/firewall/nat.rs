@@ -1,9 +1,9 @@
 //! Egress and published ports under the NAT rules of the operator, and guests of a node.
 
 use super::{BANNED, WHO, await_filtered, of_manual, page, reaches, run, start_whoami};
-use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{CLIENT, HOSTS, Lab, assert_contains, binaries, wait_for};
-use crate::vip_client::{Client, Line};
+use crate::mesh::ipv6::{CLIENT6, change_addresses};
+use crate::support::vip_client::{Client, Line};
 
 /// Script that gives a node a guest at 10.66.0.2 behind a bridge, as LXD does.
 const GUEST: &str = "

@@ -3,9 +3,9 @@
 use swarmnet_tests::harness::clients::Client;
 
 use super::{WHO, await_filtered, of_manual, page, reaches, run, start_whoami};
-use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{CLIENT, HOSTS, Lab, assert_contains, wait_for};
-use crate::{client_port, floating, host_ports, ipv6, mesh, neighbours, publish, uplinks};
+use crate::mesh::ipv6::{CLIENT6, change_addresses};
+use crate::mesh::{client_port, floating, host_ports, ipv6, neighbours, paths, publish, uplinks};
 
 const FLOATING: [&str; 2] = ["10.20.20.200", "fd20::200"];
 
@@ -29,12 +29,12 @@ pub(crate) fn serve_as_on_the_fast_path(lab: &Lab) {
     repeat_filtered(
         lab,
         &[
-            mesh::the_client_address_survives,
-            mesh::udp_is_answered,
-            mesh::large_answers_pass,
-            mesh::hosts_reach_ports_by_every_name,
-            mesh::scaling_down_loses_no_request,
-            mesh::an_unpublished_port_ends_its_connections,
+            paths::the_client_address_survives,
+            paths::udp_is_answered,
+            paths::large_answers_pass,
+            paths::hosts_reach_ports_by_every_name,
+            paths::scaling_down_loses_no_request,
+            paths::an_unpublished_port_ends_its_connections,
             client_port::serves_through_every_node,
             ipv6::apps_see_real_addresses,
         ],

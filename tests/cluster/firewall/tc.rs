@@ -5,9 +5,9 @@ use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::engine::Engine;
 
 use super::{BANNED, WHO, await_filtered, await_status, reaches, run, start_whoami};
-use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{CLIENT, Lab, assert_contains, wait_for};
-use crate::platforms::swarmnet;
+use crate::mesh::ipv6::{CLIENT6, change_addresses};
+use crate::platforms::products::swarmnet;
 
 /// Port on node01, whose task runs on node02.
 const PORT: &str = "10.20.20.110:8080";

@@ -4,8 +4,8 @@ use swarmnet_tests::harness::engine::Engine;
 
 use super::{WHO, page, reaches, run, start_whoami};
 use crate::lab::{CLIENT, HOSTS, assert_contains, wait_for};
-use crate::platforms::swarmnet;
-use crate::releases::{Installation, Release, current_program};
+use crate::platforms::products::swarmnet;
+use crate::support::releases::{Installation, Release, current_program};
 
 pub(crate) fn keeps_filtering(engine: Engine, release: Release) {
     let installation = Installation::of(&release.program());

@@ -3,8 +3,8 @@
 use swarmnet_tests::harness::packages;
 
 use super::{page, reaches, run, start_whoami};
-use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
+use crate::mesh::ipv6::{CLIENT6, change_addresses};
 
 const ROUTER: &str = "--cap-add NET_ADMIN --sysctl net.ipv4.ip_forward=1";
 

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use swarmnet_tests::harness::engine::Engine;
 
 use super::docker_swarm::{DockerSwarm, QUICK};
-use crate::console;
 use crate::lab::{HOSTS, SLEEPER, address, assert_contains, wait_for};
+use crate::support::console;
 
 const DEPLOY: &str = concat!(
     "docker stack deploy --resolve-image never --compose-file ",

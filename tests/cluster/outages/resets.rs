@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use swarmnet_tests::harness::clients::{Client, Connection};
 
 use crate::firewall::start_whoami;
-use crate::ipv6::change_addresses;
 use crate::lab::{Lab, SLEEPER, assert_contains, wait_for};
+use crate::mesh::ipv6::change_addresses;
 
 const RESET_WITHIN: Duration = Duration::from_secs(2);
 /// Duration of a request that is not answered before the end of a case.

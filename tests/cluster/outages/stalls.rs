@@ -6,8 +6,8 @@ use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::engine::Engine;
 
 use super::{metric, status};
-use crate::faults::others;
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
+use crate::raft::faults::others;
 
 const PARTS: [&str; 5] = ["link", "daemon", "engine", "disk", "host"];
 /// Time after a stall in which late consequences show, and heartbeats get their usual deadline again.

@@ -5,7 +5,7 @@ use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::variant::Variant;
 
 use crate::lab::Lab;
-use crate::releases::Release;
+use crate::support::releases::Release;
 
 /// The command that runs a case.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -23,7 +23,7 @@ use swarmnet_tests::harness::variant::Variant;
 use worker::Worker;
 
 use crate::lab;
-use crate::releases::Release;
+use crate::support::releases::Release;
 
 /// With this many labs, the other timed cases finish while the longest one runs, and two cores are not saturated.
 const TIMED_LABS_MAX: usize = 3;

@@ -8,8 +8,8 @@ use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::variant::Variant;
 
 use super::case::{Body, Case, Group, Tier};
-use crate::cases::AREAS;
-use crate::releases::Release;
+use crate::AREAS;
+use crate::support::releases::Release;
 
 /// Runs cluster cases. Needs root.
 #[derive(Parser)]

@@ -6,8 +6,8 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::tasks::{running, sh};
-use crate::console;
 use crate::lab::{Lab, assert_contains, until, wait_for};
+use crate::support::console;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 

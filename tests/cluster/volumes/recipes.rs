@@ -9,8 +9,8 @@ use std::process::Child;
 use tempfile::TempDir;
 
 use super::tasks::{await_on, sh};
-use crate::console;
 use crate::lab::{Lab, Ran, assert_contains, until, wait_for};
+use crate::support::console;
 
 const DATABASE_GUIDE: &str = "docs/guides/database.md";
 const RECOVERY_GUIDE: &str = "docs/guides/recover.md";

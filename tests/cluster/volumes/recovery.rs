@@ -6,8 +6,8 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::tasks::{await_on, sh};
-use crate::console;
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
+use crate::support::console;
 
 const STACK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/postgres.yml");
 const GUIDE: &str = "docs/guides/recover.md";
