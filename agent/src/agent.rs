@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use swarmnet_model::backoff::seed;
 use swarmnet_model::diagnostics::health::Difference;
 use swarmnet_model::diagnostics::task_evidence::{Listener, Observations};
 use swarmnet_model::diagnostics::usage::NodeUsage;
@@ -22,7 +23,6 @@ use tracing::warn;
 
 use crate::attach::attacher::NetworkAttacher;
 use crate::attach::follow::AttachmentFollower;
-use crate::backoff::seed;
 use crate::dataplane::bandwidth;
 use crate::devices::{self, Devices};
 use crate::engine::facts::DaemonFacts;

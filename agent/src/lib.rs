@@ -47,7 +47,6 @@
 
 pub mod agent;
 pub mod attach;
-mod backoff;
 pub mod dataplane;
 pub mod debug;
 pub mod devices;

@@ -8,6 +8,7 @@
 //!   engine-api ──Call──► manager ──Tables──► (node view) ──Item──► agent
 //! ```
 
+pub mod backoff;
 pub mod clock;
 pub mod cluster;
 pub mod compat;
@@ -46,6 +47,7 @@ pub mod testing;
 pub mod view;
 pub mod volume_move;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, Timestamp};
 pub use cluster::attached::{
     AttachCall, AttachRequest, AttachedContainer, AttachedEndpoint, AttachedNetworks,

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use swarmnet_model::TaskId;
+use swarmnet_model::{Backoff, TaskId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{Engine, EngineError, EngineEvent, EngineFacts, local_volumes};
-use crate::backoff::Backoff;
 
 /// Period in which the engine's facts are read, as in Docker.
 const REFRESH: Duration = Duration::from_secs(20);
@@ -42,7 +41,7 @@ pub async fn follow(
     stop: CancellationToken,
     seed: u64,
 ) {
-    let backoff = Backoff::new(AWAY_WAITS.0, AWAY_WAITS.1, seed);
+    let backoff = Backoff::new(AWAY_WAITS.0, AWAY_WAITS.1).with_jitter(seed);
     let mut watcher = Watcher { facts, wakes, standalone, backoff, has_live_restore: false };
     stop.run_until_cancelled(watcher.run(engine.as_ref())).await;
 }

@@ -33,7 +33,7 @@ use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT, VOLUME_
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::rules::local_volumes;
-use swarmnet_model::{NodeCertificate, NodeDescription, NodeView};
+use swarmnet_model::{Backoff, NodeCertificate, NodeDescription, NodeView};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::view::Incoming;
 use swarmnet_proto::{document, v1};
@@ -43,7 +43,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 use tracing::{debug, info, warn};
 
-use crate::backoff::Backoff;
 use crate::devices::Devices;
 use crate::engine::EngineFacts;
 use crate::engine::facts::{DaemonFacts, NodeFacts, describe};
@@ -120,7 +119,7 @@ impl Sessions {
     pub async fn run(mut self, stop: CancellationToken, seed: u64) {
         let work = async {
             self.await_facts().await;
-            let mut backoff = Backoff::new(RECONNECT_WAITS.0, RECONNECT_WAITS.1, seed);
+            let mut backoff = Backoff::new(RECONNECT_WAITS.0, RECONNECT_WAITS.1).with_jitter(seed);
             loop {
                 // A call from before the last session may name an address that is gone.
                 self.parts.wiring.take_call();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use swarmnet_model::backoff::{Backoff, seed};
 use swarmnet_model::rules::local_volumes;
 use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::view::AssignedTask;
@@ -12,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::images::Logins;
 use super::worker::{FinishedJob, Job, NextJob, TaskMemory};
-use crate::backoff::{Backoff, seed};
 use crate::task::step_input::Goal;
 
 /// First and longest wait between attempts after a temporary error.
@@ -48,7 +48,7 @@ impl TaskEntry {
             working: None,
             wake_at: None,
             found: None,
-            backoff: Backoff::new(RETRY_WAITS.0, RETRY_WAITS.1, seed(task_id.as_str())),
+            backoff: Backoff::new(RETRY_WAITS.0, RETRY_WAITS.1).with_jitter(seed(task_id.as_str())),
         }
     }
 

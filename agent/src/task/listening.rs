@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use swarmnet_ebpf::netns::inside;
-use swarmnet_model::{ContainerStatus, Protocol, PublishedPort};
+use swarmnet_model::{Backoff, ContainerStatus, Protocol, PublishedPort};
 use tokio::time::{Instant, sleep};
 
 use crate::host_ports::socket_programs::ports_beside;
@@ -36,7 +36,7 @@ pub(super) enum Readiness {
 /// A single port is enough: many images are published with ports that their configuration does not
 /// use.
 pub(super) async fn wait(pid: i64, ports: &[PublishedPort], began_at: Instant) -> Readiness {
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     while is_awaited(pid, ports) {
         let exists = Path::new("/proc").join(pid.to_string()).exists();
         if !exists && began_at.elapsed() < EXIT_TIMEOUT {
@@ -45,8 +45,7 @@ pub(super) async fn wait(pid: i64, ports: &[PublishedPort], began_at: Instant) -
         if began_at.elapsed() >= TIMEOUT {
             break;
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        sleep(backoff.next_wait()).await;
     }
     Readiness::Serves
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use swarmnet_model::backoff::seed;
 use swarmnet_model::view::{assigned, tasks};
 use swarmnet_model::{Clock, NodeId, NodeView, TaskId};
 use tokio::sync::{mpsc, watch};
@@ -26,7 +27,6 @@ use super::prepare::{NodeFacts, Preparer};
 use super::task_images::TaskImages;
 use super::unused_networks::NeededNetworks;
 use super::worker::{FinishedJob, NextJob, Worker};
-use crate::backoff::seed;
 use crate::engine::watch::Wake;
 use crate::engine::{Engine, EngineError, EngineFacts};
 use crate::files::FileStore;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::limits::CHANGES_PER_TRANSACTION;
-use swarmnet_model::{IdSource, Tables, Timestamp};
+use swarmnet_model::{Backoff, IdSource, Tables, Timestamp};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -31,7 +31,7 @@ const COALESCE: Duration = Duration::from_millis(3);
 const EFFORT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Pause after the first failed pass; doubled after each further failure.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+const BACKOFF: Backoff = Backoff::new(PAUSE_MIN, Duration::from_secs(2));
 /// Refused passes in a row after which changes are proposed one by one, so that a change that can never be applied does
 /// not block the rest.
 const REFUSALS_BEFORE_SINGLES: u32 = 3;
@@ -228,12 +228,12 @@ impl Pacing {
                 if self.without_effect > 1 {
                     self.warn(name, "plans changes that have no effect");
                 }
-                return doubled(self.without_effect);
+                return BACKOFF.wait_after(self.without_effect);
             }
             PassResult::Refused => self.refusals += 1,
             PassResult::Failed | PassResult::Ended => self.failures += 1,
         }
-        doubled(self.failures + self.refusals)
+        BACKOFF.wait_after(self.failures + self.refusals)
     }
 
     fn warn(&mut self, name: &str, what: &str) {
@@ -246,10 +246,6 @@ impl Pacing {
             self.warned = true;
         }
     }
-}
-
-fn doubled(times: u32) -> Duration {
-    PAUSE_MIN.saturating_mul(1 << times.saturating_sub(1).min(16)).min(PAUSE_MAX)
 }
 
 /// Proposes the changes in order, in entries of bounded size.

@@ -8,7 +8,7 @@ use swarmnet_engine_api::JoinRequest;
 use swarmnet_manager::ca::{BadToken, JoinToken, NodeKey};
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::limits::CALL_TIMEOUT;
-use swarmnet_model::{CallError, Code, SecretText};
+use swarmnet_model::{Backoff, CallError, Code, SecretText};
 use swarmnet_proto::transport::join::{JoinError, channel_to_pinned_root, fetch_root};
 use swarmnet_proto::transport::{NodeIdentity, TlsContext, named_leader};
 use swarmnet_proto::v1::ca_client::CaClient;
@@ -119,7 +119,7 @@ impl JoinPlan {
     /// # Errors
     /// Docker's text if the token can never be accepted.
     pub(crate) async fn run(self) -> Result<JoinedSwarm, CallError> {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             match self.round().await {
                 Ok(joined) => return Ok(joined),
@@ -128,8 +128,7 @@ impl JoinPlan {
                     tracing::warn!(%reason, "cannot join yet; trying again");
                 }
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            tokio::time::sleep(backoff.next_wait()).await;
         }
     }
 

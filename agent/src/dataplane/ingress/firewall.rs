@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::map::Maps;
+use swarmnet_model::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -83,14 +84,13 @@ pub async fn watch_foreign(
     let mut is_unread = rules.unread.is_some();
     let (foreign_tx, foreign_rx) = watch::channel(rules.foreign_rules());
     let follow = async move {
-        let mut retry_pause = POLL_PERIOD;
+        let mut backoff = Backoff::new(POLL_PERIOD, PAUSE_MAX);
         loop {
             if is_unread {
                 // Unread rules count as rules, so waiting opens nothing. Too many rules may stay for good.
-                sleep(retry_pause).await;
-                retry_pause = (retry_pause * 2).min(PAUSE_MAX);
+                sleep(backoff.next_wait()).await;
             } else {
-                retry_pause = POLL_PERIOD;
+                backoff.reset();
                 changes.next().await;
             }
             let began = Instant::now();

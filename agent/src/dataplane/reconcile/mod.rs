@@ -37,6 +37,7 @@ pub mod teardown;
 
 use std::time::{Duration, Instant};
 
+use swarmnet_model::Backoff;
 use tokio_util::sync::CancellationToken;
 
 use crate::dataplane::reconcile::memory::HOST_READ_INTERVAL;
@@ -60,7 +61,7 @@ pub async fn run(
     mut channels: ReconcileChannels,
     stop: CancellationToken,
 ) {
-    let mut retry = RETRY_MIN;
+    let mut retry = Backoff::new(RETRY_MIN, RETRY_MAX);
     let mut pause = Duration::ZERO;
     let mut last_pass = Instant::now();
     loop {
@@ -149,12 +150,10 @@ async fn handle(
     }
 }
 
-fn next_pause(result: &PassResult, retry: &mut Duration, settled: Duration) -> Duration {
+fn next_pause(result: &PassResult, retry: &mut Backoff, settled: Duration) -> Duration {
     if !result.last.is_settled() {
-        let pause = *retry;
-        *retry = (*retry * 2).min(RETRY_MAX);
-        return pause;
+        return retry.next_wait();
     }
-    *retry = RETRY_MIN;
+    retry.reset();
     if result.waits_for_sandbox { SANDBOX_POLL_MIN } else { settled }
 }

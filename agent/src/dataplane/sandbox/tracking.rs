@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use swarmnet_model::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -21,12 +22,15 @@ use crate::firewall::write::engine_resolver::untrack;
 const FIRST_POLL_DELAY: Duration = Duration::from_secs(3);
 /// Longest pause between two checks; a check costs a short-lived process.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
+const POLL_PAUSES: Backoff = Backoff::new(FIRST_POLL_DELAY, POLL_INTERVAL);
+/// Stands for the number of checks once the rules have been removed, which gives the longest pause.
+const DONE: u32 = u32::MAX;
 
-/// Time of the next check of a sandbox, and the following pause.
+/// Time of the next check of a sandbox, and its number, from 1.
 #[derive(Clone, Copy, Debug)]
 struct SandboxVisit {
     at: Instant,
-    pause: Duration,
+    number: u32,
 }
 
 /// Checks all sandboxes in turn until `stop`.
@@ -67,21 +71,19 @@ fn next_visit(
 fn follow(scans: &mut BTreeMap<PathBuf, SandboxVisit>, there: &BTreeSet<PathBuf>, now: Instant) {
     scans.retain(|path, _| there.contains(path));
     for path in there {
-        scans
-            .entry(path.clone())
-            .or_insert(SandboxVisit { at: now + FIRST_POLL_DELAY, pause: FIRST_POLL_DELAY });
+        scans.entry(path.clone()).or_insert(SandboxVisit { at: now + FIRST_POLL_DELAY, number: 1 });
     }
 }
 
 impl SandboxVisit {
     fn is_settled(self) -> bool {
-        self.pause == POLL_INTERVAL
+        POLL_PAUSES.wait_after(self.number) == POLL_INTERVAL
     }
 
     /// Returns the next check; the pause is long once the rules have been removed.
     fn after(self, done: bool, now: Instant) -> Self {
-        let pause = if done { POLL_INTERVAL } else { self.pause };
-        Self { at: now + pause, pause: (pause * 2).min(POLL_INTERVAL) }
+        let checks = if done { DONE } else { self.number };
+        Self { at: now + POLL_PAUSES.wait_after(checks), number: checks.saturating_add(1) }
     }
 }
 
@@ -103,7 +105,7 @@ mod tests {
     fn settled_sandboxes_take_turns_and_new_ones_do_not_wait() {
         let now = Instant::now();
         let rest_until = now + POLL_INTERVAL;
-        let settled = |at| SandboxVisit { at, pause: POLL_INTERVAL };
+        let settled = |at| SandboxVisit { at, number: DONE };
         let mut scans =
             [("a".into(), settled(now + FIRST_POLL_DELAY)), ("b".into(), settled(now))].into();
         let next = |scans: &_| next_visit(scans, rest_until).map(|(path, scan)| (path, scan.at));
