@@ -53,7 +53,7 @@ pub mod devices;
 pub mod dns;
 pub mod endpoint_journal;
 pub mod engine;
-mod error;
+pub mod error;
 pub mod etc_files;
 pub mod files;
 pub mod firewall;

@@ -13,6 +13,7 @@ use super::events::TASK_ID_LABEL;
 use super::{
     ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, KILLED, StandaloneContainer,
 };
+use crate::error::causes;
 use crate::wiring::NETWORK_LABEL;
 
 /// Consecutive failures that make a container unhealthy, unless its health check sets another number.
@@ -59,13 +60,7 @@ pub(super) fn engine_error(error: &Error) -> EngineError {
             EngineError::Refused { message: error.trim().to_owned() }
         }
         // Only the innermost cause is about the engine; the others name layers of libraries.
-        other => {
-            let causes =
-                std::iter::successors(std::error::Error::source(other), |cause| cause.source());
-            EngineError::Away {
-                reason: causes.last().map_or_else(|| other.to_string(), ToString::to_string),
-            }
-        }
+        other => away(causes(other).last().unwrap_or(other)),
     }
 }
 

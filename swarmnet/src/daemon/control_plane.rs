@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::load::load;
+use swarmnet_agent::error::chain;
 use swarmnet_agent::health::full_disk;
 use swarmnet_agent::task::preflight;
 use swarmnet_docker_client::Api;
@@ -163,9 +164,7 @@ fn json(answer: &impl Serialize) -> Result<Value, CallError> {
 
 /// Returns an error with all its causes.
 fn unanswered(error: &dyn std::error::Error) -> CallError {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    let text: Vec<_> = causes.map(ToString::to_string).collect();
-    CallError::api(Code::Unavailable, text.join(": "))
+    CallError::api(Code::Unavailable, chain(error))
 }
 
 struct AgentPreflight(preflight::Preflight);
