@@ -37,19 +37,25 @@ pub(crate) enum Output {
     Json,
 }
 
-/// Arguments of commands that print an answer of the daemon.
 #[derive(Args, Debug)]
-pub(crate) struct DaemonQuery {
+pub(crate) struct OutputOption {
     /// Output format
     #[arg(
-        short,
-        long,
+        short = 'o',
+        long = "output",
         visible_alias = "format",
         value_name = "FORMAT",
         default_value = "table",
         ignore_case = true
     )]
-    pub(crate) output: Output,
+    pub(crate) format: Output,
+}
+
+/// Arguments of commands that print an answer of the daemon.
+#[derive(Args, Debug)]
+pub(crate) struct DaemonQuery {
+    #[command(flatten)]
+    pub(crate) output: OutputOption,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
 }

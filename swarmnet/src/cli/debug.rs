@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::common::{DaemonQuery, DaemonSocket, Output, duration, path};
+use super::common::{DaemonQuery, DaemonSocket, OutputOption, duration, path};
 
 #[derive(Args, Debug)]
 pub(crate) struct DebugArgs {
@@ -154,16 +154,8 @@ pub(crate) struct FlowsArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ViewArgs {
-    /// Output format
-    #[arg(
-        short,
-        long,
-        visible_alias = "format",
-        value_name = "FORMAT",
-        default_value = "table",
-        ignore_case = true
-    )]
-    pub(crate) output: Output,
+    #[command(flatten)]
+    pub(crate) output: OutputOption,
     /// Daemon state directory
     #[arg(
         long,

@@ -16,7 +16,7 @@ use crate::cli::{DaemonQuery, Output};
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     eprintln!("sending frames between every pair of nodes, which takes up to 16 s …");
     let result: Connectivity = ask(&args.daemon.socket, "POST /swarm/connectivity", &[])?;
-    let text = match args.output {
+    let text = match args.output.format {
         Output::Table => ConnectivityText(&result).to_string(),
         Output::Json => serde_json::to_string_pretty(&result)?,
     };

@@ -26,7 +26,7 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
     }
     let question = Question::Client(address);
     let answer: ClientAnswer = ask_json(&query.daemon.socket, "POST /swarm/look", &question)?;
-    match query.output {
+    match query.output.format {
         Output::Json => writeln!(stdout(), "{}", serde_json::to_string_pretty(&answer)?)?,
         Output::Table if answer.seen.is_empty() => {}
         Output::Table => write!(stdout(), "{}", ClientTable(&answer.seen))?,

@@ -12,7 +12,7 @@ pub(super) fn run(args: &DnsArgs) -> anyhow::Result<()> {
     let question = Question::Name { task: from.clone(), name: name.clone() };
     let answer: NameAnswer = ask_json(&query.daemon.socket, "POST /swarm/look", &question)?;
     let mut out = stdout();
-    if let Output::Json = query.output {
+    if let Output::Json = query.output.format {
         writeln!(out, "{}", serde_json::to_string_pretty(&answer)?)?;
         return Ok(());
     }

@@ -22,7 +22,7 @@ pub(super) fn run(args: &FlowsArgs) -> anyhow::Result<()> {
         let now = answer(&args.view.bpffs, &args.view.state_dir, &Question::Traffic)?;
         let now: Vec<Traffic> = serde_json::from_value(now)?;
         let shown = since(&before, &now);
-        match args.view.output {
+        match args.view.output.format {
             Output::Json => writeln!(stdout(), "{}", serde_json::to_string(&shown)?)?,
             Output::Table => writeln!(stdout(), "{}", Flows(shown))?,
         }

@@ -9,7 +9,7 @@ use crate::cli::{Output, ViewArgs};
 
 /// Prints a view in the requested format.
 pub(super) fn print(view: &(impl Display + Serialize), args: &ViewArgs) -> anyhow::Result<()> {
-    let text = match args.output {
+    let text = match args.output.format {
         Output::Table => view.to_string(),
         Output::Json => serde_json::to_string_pretty(view)?,
     };

@@ -9,7 +9,7 @@ use crate::command::api::ask_json;
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let facts: RaftFacts = ask_json(&args.daemon.socket, "POST /swarm/look", &Question::Raft)?;
     let mut out = stdout();
-    if let Output::Json = args.output {
+    if let Output::Json = args.output.format {
         writeln!(out, "{}", serde_json::to_string_pretty(&facts)?)?;
         return Ok(());
     }

@@ -10,7 +10,7 @@ pub(super) fn run(args: &TaskArgs) -> anyhow::Result<()> {
     let question = Question::TaskHistory { task: args.task.clone() };
     let history: TaskHistory = ask_json(&args.query.daemon.socket, "POST /swarm/look", &question)?;
     let mut out = stdout();
-    match args.query.output {
+    match args.query.output.format {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&history)?)?,
         Output::Table => write!(out, "{}", text(&history))?,
     }

@@ -12,7 +12,7 @@ pub(super) fn run(args: &TraceArgs) -> anyhow::Result<()> {
     let request = TraceRequest { from: from.clone(), to: to.clone(), live: *live };
     let trace: Trace = ask_json(&query.daemon.socket, "POST /swarm/trace", &request)?;
     let mut out = stdout();
-    match query.output {
+    match query.output.format {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&trace)?)?,
         Output::Table => write!(out, "{}", text(&trace))?,
     }

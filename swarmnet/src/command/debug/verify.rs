@@ -10,7 +10,7 @@ use crate::command::api::ask;
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let differences: Vec<Difference> = ask(&args.daemon.socket, "POST /swarm/verify", &[])?;
     let mut out = stdout();
-    match args.output {
+    match args.output.format {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&differences)?)?,
         Output::Table => {
             for Difference { between, what } in &differences {
