@@ -175,8 +175,8 @@ impl Lab {
         command.args(["--name", &self.name]).args(args).stdin(Stdio::null());
         command.env("PATH", packages::path_with_docker_cli());
         if matches!(args, ["up" | "start", ..]) {
-            // Variables reach the daemons: all of them serve the web UI, also after a reboot. Every release knows this name.
-            command.env("SWARMNET_PAGE_ADDR", "0.0.0.0:8443");
+            // Variables reach the daemons: all of them serve the web UI, also after a reboot.
+            command.env("SWARMNET_UI_ADDR", "0.0.0.0:8443");
         }
         command
     }

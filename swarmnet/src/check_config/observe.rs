@@ -69,6 +69,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
     let mut option_findings = setup.as_ref().map(|setup| setup.findings("")).unwrap_or_default();
     let hook = config.node_rules.floating_hook.as_deref();
     option_findings.extend(hook.and_then(|hook| hook_finding(hook, "")));
+    option_findings.extend(config.retired_options.iter().map(|option| option.finding("")));
     MachineFacts {
         has_wireguard: encryption::apply::has_wireguard().await,
         encryption_port,

@@ -123,8 +123,8 @@ pub(crate) struct DaemonArgs {
     /// Listen address for Prometheus metrics, such as `127.0.0.1:9324` [default: daemon socket only]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_METRICS_ADDR")]
     pub(crate) metrics_addr: Option<String>,
-    /// Listen address for the web UI, such as `10.0.0.1:8443`; earlier name: `page-addr` [default: daemon socket only]
-    #[arg(long, alias = "page-addr", value_name = "ADDRESS", env = "SWARMNET_UI_ADDR")]
+    /// Listen address for the web UI, such as `10.0.0.1:8443` [default: daemon socket only]
+    #[arg(long, value_name = "ADDRESS", env = "SWARMNET_UI_ADDR")]
     pub(crate) ui_addr: Option<String>,
     /// Let exec, cp, logs, inspect, captures, port forwarding, image push, and volume move, export, import and prune on this manager reach other nodes [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_REMOTE_CONTAINERS")]

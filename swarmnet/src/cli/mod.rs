@@ -189,9 +189,8 @@ pub(crate) enum Command {
     ///
     /// Run it on every node, managers last. The migration starts when you confirm the plan on the
     /// last manager. Each container restarts once. Exits with 1 if something cannot be migrated or
-    /// differs afterwards. The earlier name `move` still works.
+    /// differs afterwards.
     #[command(
-        alias = "move",
         after_help = "Example:\n  swarmnet migrate --check\n  swarmnet migrate\n  swarmnet migrate --back"
     )]
     Migrate(MigrateArgs),
@@ -257,15 +256,6 @@ mod tests {
         let Command::Daemon(args) = cli.command else { panic!("{cli:?}") };
         assert_eq!(args.attach_mode, Some(AttachMode::Clsact));
         assert_eq!(args.engine.as_deref(), Some("unix:///run/docker.sock"));
-    }
-
-    #[test]
-    fn earlier_names_of_commands_and_flags_still_work() {
-        let cli = Cli::try_parse_from(["swarmnet", "move", "--check"]).unwrap();
-        assert!(matches!(cli.command, Command::Migrate(args) if args.check));
-        let cli = Cli::try_parse_from(["swarmnet", "daemon", "--page-addr", ":8443"]).unwrap();
-        let Command::Daemon(args) = cli.command else { panic!("{cli:?}") };
-        assert_eq!(args.ui_addr.as_deref(), Some(":8443"));
     }
 
     #[test]

@@ -21,13 +21,10 @@ pub(crate) fn wanted(text: String) -> Option<String> {
     (!is_none).then_some(text)
 }
 
-/// Returns the current name of an option as in the file: `STATE_DIR` becomes `state-dir`.
+/// Returns the name of an option as in the file: `STATE_DIR` becomes `state-dir`.
 pub(crate) fn key(text: &str) -> String {
     let name = text.to_lowercase().replace('_', "-");
-    match name.strip_prefix("swarmnet-").unwrap_or(&name) {
-        "page-addr" => "ui-addr".to_owned(),
-        key => key.to_owned(),
-    }
+    name.strip_prefix("swarmnet-").unwrap_or(&name).to_owned()
 }
 
 /// Returns a value of the file as text; `None` for types without a text form.

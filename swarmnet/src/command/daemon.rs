@@ -17,13 +17,8 @@ use crate::{daemon, files, sockets};
 /// Smallest number of runtime threads: a few may block in the kernel at the same time (on the lock
 /// of all network devices, on a disk) while answers and sessions continue.
 const THREADS_MIN: usize = 4;
-/// Earlier name of `SWARMNET_UI_ADDR`. clap has aliases for flags, but not for variables.
-const EARLIER_UI_VARIABLE: &str = "SWARMNET_PAGE_ADDR";
 
-pub(super) fn run(mut args: DaemonArgs) -> anyhow::Result<()> {
-    if args.ui_addr.as_deref().is_none_or(str::is_empty) {
-        args.ui_addr = std::env::var(EARLIER_UI_VARIABLE).ok();
-    }
+pub(super) fn run(args: DaemonArgs) -> anyhow::Result<()> {
     let plugin = sockets::copy_of_plugin();
     let result = run_whole(&args);
     if result.is_err() {
@@ -56,8 +51,14 @@ fn run_whole(args: &DaemonArgs) -> anyhow::Result<()> {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     let _raised = setrlimit(Resource::RLIMIT_NOFILE, most, most);
     let _log = telemetry::start(&config.log, config.log_format)?;
-    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for (name, option) in config::misspelt(variables) {
+    for option in &config.retired_options {
+        tracing::warn!(
+            option = option.name,
+            replacement = option.replacement,
+            "the option no longer exists; it is ignored"
+        );
+    }
+    for (name, option) in config::misspelt(config::variable_names()) {
         tracing::warn!(
             "the variable {name} is not an option; it is ignored (did you mean `{option}`?)"
         );

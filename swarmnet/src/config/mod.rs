@@ -2,6 +2,7 @@
 //! `SWARMNET_*` variables, variables over the file, the file over the defaults.
 
 pub(crate) mod firewall_mode;
+mod retired;
 
 use std::fs;
 use std::io;
@@ -21,6 +22,7 @@ use crate::cli::options;
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat};
 use crate::encoding::{self, EncodingError};
 use crate::tcp::api::TcpApi;
+use retired::RetiredOption;
 
 const DEFAULT_FILE: &str = "/etc/swarmnet/swarmnet.toml";
 const DEFAULT_SOCKET: &str = "/run/swarmnet/docker.sock";
@@ -99,6 +101,7 @@ pub(crate) struct Config {
     pub(crate) metrics_addr: Option<SocketAddr>,
     /// `None` to serve the web UI only on the API socket.
     pub(crate) ui_addr: Option<SocketAddr>,
+    pub(crate) retired_options: Vec<RetiredOption>,
 }
 
 /// Reason why the options are invalid.
@@ -165,7 +168,10 @@ impl Config {
     /// # Errors
     /// `ConfigError` names the key.
     pub(crate) fn load(args: &DaemonArgs) -> Result<Self, ConfigError> {
-        Self::merge(args, &read_file(args.config.as_deref())?)
+        let mut config = Self::merge(args, &read_file(args.config.as_deref())?)?;
+        let retired = variable_names().filter_map(|name| RetiredOption::of_variable(&name));
+        config.retired_options.extend(retired);
+        Ok(config)
     }
 
     /// Works like [`Self::load`] without the file, for a file that cannot be used.
@@ -213,6 +219,7 @@ impl Config {
             gateway_pool: gateway_pool(args, file)?,
             metrics_addr: address("metrics-addr", args.metrics_addr.as_ref(), file)?,
             ui_addr: address("ui-addr", args.ui_addr.as_ref(), file)?,
+            retired_options: file.retired.clone(),
         })
     }
 }
@@ -335,9 +342,13 @@ fn address(
     value.map(read).transpose()
 }
 
-/// Options of the file: known keys with their values.
+/// Options of the file.
 #[derive(Debug, Default)]
-struct FileOptions(Vec<(String, String)>);
+struct FileOptions {
+    /// Keys with their values.
+    known: Vec<(String, String)>,
+    retired: Vec<RetiredOption>,
+}
 
 impl FileOptions {
     fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
@@ -347,7 +358,12 @@ impl FileOptions {
             .parse()
             .or_else(|error| options::quoted(text).parse().map_err(|_| not_toml(error)))?;
         let mut known: Vec<(String, String)> = Vec::new();
+        let mut retired = Vec::new();
         for (name, value) in table {
+            if let Some(option) = RetiredOption::of_key(&name) {
+                retired.push(option);
+                continue;
+            }
             let (path, key) = (path.to_owned(), options::key(&name));
             if !KEYS.contains(&key.as_str()) {
                 let suggestion = suggestion(&key);
@@ -361,11 +377,11 @@ impl FileOptions {
                 None => return Err(ConfigError::NotText { path, key }),
             }
         }
-        Ok(Self(known))
+        Ok(Self { known, retired })
     }
 
     fn get(&self, key: &str) -> Option<String> {
-        self.0.iter().find(|(known, _)| known == key).map(|(_, text)| text.clone())
+        self.known.iter().find(|(known, _)| known == key).map(|(_, text)| text.clone())
     }
 }
 
@@ -443,6 +459,11 @@ fn nearest(key: &str) -> Option<&'static str> {
     nearest.filter(|known| distance(key, known) <= 3)
 }
 
+/// Returns the names of this process's environment variables.
+pub(crate) fn variable_names() -> impl Iterator<Item = String> {
+    std::env::vars_os().filter_map(|(name, _)| name.into_string().ok())
+}
+
 /// Returns misspelt `SWARMNET_` variables with the options they resemble. Variables that resemble
 /// no option are ignored: they may belong to other programs.
 pub(crate) fn misspelt(names: impl Iterator<Item = String>) -> Vec<(String, &'static str)> {
@@ -517,7 +538,7 @@ mod tests {
         assert_eq!(keys.collect::<BTreeSet<_>>(), KEYS.into());
         let file = file(&shown.join("\n")).unwrap();
         Config::merge(&DaemonArgs::default(), &file).unwrap();
-        assert_eq!(FileOptions::parse(Path::new("/"), text).unwrap().0, []);
+        assert_eq!(FileOptions::parse(Path::new("/"), text).unwrap().known, []);
     }
 
     #[test]
@@ -537,14 +558,14 @@ mod tests {
     }
 
     #[test]
-    fn the_address_of_the_web_ui_keeps_its_earlier_name() {
-        for text in ["ui-addr = \":8443\"", "page-addr = \":8443\"", "PAGE_ADDR = :8443"] {
-            let config = Config::merge(&DaemonArgs::default(), &file(text).unwrap()).unwrap();
-            assert_eq!(config.ui_addr, Some("0.0.0.0:8443".parse().unwrap()), "{text}");
+    fn a_retired_option_is_reported_and_has_no_effect() {
+        for name in ["page-addr", "PAGE_ADDR"] {
+            let file = file(&format!("{name} = :8443\nlog = warn")).unwrap();
+            let config = Config::merge(&DaemonArgs::default(), &file).unwrap();
+            assert_eq!((config.ui_addr, config.log.as_str()), (None, "warn"));
+            let expected = RetiredOption { name: name.into(), replacement: "ui-addr".into() };
+            assert_eq!(config.retired_options, [expected]);
         }
-        let both = file("ui-addr = \":1\"\npage-addr = \":2\"").unwrap_err().to_string();
-        assert_eq!(both, "/etc/s.toml: `ui-addr` is set twice");
-        assert_eq!(misspelt(["SWARMNET_PAGE_ADDR".to_owned()].into_iter()), []);
     }
 
     #[test]

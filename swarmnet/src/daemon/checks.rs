@@ -97,6 +97,7 @@ async fn findings(
         .chain(hidden.unwrap_or_default())
         .chain(writers.unwrap_or_default())
         .chain(closed)
+        .chain(config.retired_options.iter().map(|option| option.finding(&host)))
         .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_finding(it, &host)))
         .chain(firewall)
         .chain(tables)

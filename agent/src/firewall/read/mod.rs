@@ -9,7 +9,7 @@
 //! ```text
 //!   iptables-save ─┐              ┌─► foreign ─► fast path, or netfilter
 //!   nft --json ────┼─► Ruleset ───┤
-//!   routes ────────┘              └─► evaluate ─► paths ─► status, check-config, trace, move
+//!   routes ────────┘              └─► evaluate ─► paths ─► status, check-config, trace, migrate
 //! ```
 
 pub mod evaluate;
