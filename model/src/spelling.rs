@@ -6,6 +6,12 @@ use std::time::Duration;
 
 use crate::moment;
 
+/// Reason for refusing a line of a file that has a zero byte, even in a comment.
+pub const ZERO_BYTE: &str = "found a zero byte, as in UTF-32, UTF-16 without a byte order mark, or a compressed \
+                             file: save the file as UTF-8";
+/// Reason for refusing a value with U+FFFD, which stands for bytes that could not be decoded.
+pub const INVALID_CHARACTER: &str = "the value has an invalid character: save the file as UTF-8";
+
 /// Returns the text without surrounding spaces and quotes, which the environment may include.
 pub fn bare(text: &str) -> &str {
     let text = text.trim();

@@ -39,7 +39,7 @@ pub(super) enum Source {
 pub(super) fn read(text: &str, source: Source) -> Result<BTreeSet<IpNetwork>, String> {
     let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
     let mut prefixes = Vec::new();
-    for (line, number) in lines.zip(1..).filter(|(line, _)| !line.starts_with(';')) {
+    for (line, number) in lines.zip(1..) {
         prefixes.extend(read_line(line, source).map_err(|reason| match source {
             Source::Arguments => reason,
             Source::File => format!("line {number}: {reason}"),
@@ -49,8 +49,17 @@ pub(super) fn read(text: &str, source: Source) -> Result<BTreeSet<IpNetwork>, St
 }
 
 fn read_line(line: &str, source: Source) -> Result<Vec<IpNetwork>, String> {
+    if line.contains('\0') {
+        return Err(spelling::ZERO_BYTE.to_owned());
+    }
+    if line.starts_with(';') {
+        return Ok(Vec::new());
+    }
     let comment = ["#", " ;", "\t;"].iter().filter_map(|mark| line.find(mark)).min();
     let words = spelling::list(&line[..comment.unwrap_or(line.len())]);
+    if words.contains(char::REPLACEMENT_CHARACTER) {
+        return Err(spelling::INVALID_CHARACTER.to_owned());
+    }
     let prefixes: Vec<IpNetwork> =
         words.split_terminator(',').map(read_word).collect::<Result<_, _>>()?;
     if let [first, second] = prefixes.as_slice()

@@ -85,7 +85,13 @@ fn read(file: &Path) -> anyhow::Result<String> {
     };
     let length = read.with_context(|| format!("reading {}", file.display()))?;
     ensure!(length < BAN_LIST_BYTES_MAX, "a list must be smaller than {BAN_LIST_BYTES_MAX} bytes");
-    let text = encoding::decode(&bytes).with_context(|| format!("reading {}", file.display()))?;
+    let text = encoding::decode(&bytes);
+    // After `echo … >>FILE`, the new lines of a UTF-16 file are letters of its last line, which may be a comment.
+    ensure!(
+        text.ends_with('\n') || !bytes.ends_with(b"\n"),
+        "line {}: text in another encoding follows UTF-16: save the file as UTF-8",
+        text.lines().count()
+    );
     // An empty text removes all bans, and a file with only a byte order mark gives one too. The daemon refuses
     // any other text without entries.
     ensure!(!text.is_empty() || file == Path::new("/dev/null"), EMPTY_LIST);
@@ -94,7 +100,14 @@ fn read(file: &Path) -> anyhow::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use swarmnet_model::network::bans::BanLists;
+    use swarmnet_model::spelling::{INVALID_CHARACTER, ZERO_BYTE};
+
     use super::*;
+
+    const LIST: &str = "; Büro – 5 €\r\n192.0.2.1 # Süd\r\n192.0.2.2\r\n";
 
     fn read_bytes(bytes: &[u8]) -> anyhow::Result<String> {
         let list = tempfile::NamedTempFile::new().unwrap();
@@ -102,9 +115,48 @@ mod tests {
         read(list.path())
     }
 
+    /// Returns the prefixes that the daemon would ban, or the error.
+    fn banned(bytes: &[u8]) -> Result<String, String> {
+        let prefixes = read_bytes(bytes).map_err(|error| error.to_string())?;
+        let request = BanRequest { action: BanAction::Replace, prefixes, ..BanRequest::default() };
+        let bans = request.apply(&BanLists::new(), &BTreeMap::new(), 0);
+        let bans = bans.map_err(|error| error.message)?;
+        Ok(Vec::from_iter(bans.keys().map(ToString::to_string)).join(" "))
+    }
+
+    fn utf16(to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        format!("\u{feff}{LIST}").encode_utf16().flat_map(to_bytes).collect()
+    }
+
     #[test]
-    fn a_list_from_powershell_is_read() {
-        assert_eq!(read_bytes(b"\xff\xfe:\0:\x001\0\r\0\n\0").unwrap(), "::1\r\n");
+    fn lists_from_windows_programs_are_read() {
+        for bytes in [
+            LIST.as_bytes().to_vec(),
+            format!("\u{feff}{LIST}").into_bytes(),
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+            b"; B\xfcro \x96 5 \x80\n192.0.2.1 # caf\xe9\n192.0.2.2 ; caf\xe9".to_vec(),
+        ] {
+            assert_eq!(banned(&bytes).unwrap(), "192.0.2.1/32 192.0.2.2/32", "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn an_unreadable_list_is_refused_with_the_line_and_the_cause() {
+        const APPENDED: &str = "text in another encoding follows UTF-16: save the file as UTF-8";
+        let little = utf16(u16::to_le_bytes);
+        let big = utf16(u16::to_be_bytes);
+        for (bytes, line, cause) in [
+            (&little[2..], 1, ZERO_BYTE),
+            (&big[2..], 1, ZERO_BYTE),
+            (b"\xff\xfe\0\0#\0\0\0", 1, ZERO_BYTE),
+            (b"192.0.2.1\n# appended\0 \0", 2, ZERO_BYTE),
+            (&little[..little.len() - 5], 3, INVALID_CHARACTER),
+            (b"192.0.2.1\n192.0.2.0\x96192.0.2.9\n", 2, INVALID_CHARACTER),
+            (b"\xff\xfe:\0:\x001\0\n\0#\0\n192.0.2.1\n", 2, APPENDED),
+        ] {
+            assert_eq!(banned(bytes), Err(format!("line {line}: {cause}")), "{bytes:?}");
+        }
     }
 
     #[test]

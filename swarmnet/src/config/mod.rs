@@ -4,6 +4,7 @@
 pub(crate) mod firewall_mode;
 mod retired;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,10 +18,11 @@ use swarmnet_agent::dataplane::inputs::node_rules::{BadPort, NodeRules};
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_model::labels::value::prefixes;
 use swarmnet_model::spelling;
+use toml::Spanned;
 
 use crate::cli::options;
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat};
-use crate::encoding::{self, EncodingError};
+use crate::encoding;
 use crate::tcp::api::TcpApi;
 use retired::RetiredOption;
 
@@ -109,8 +111,8 @@ pub(crate) struct Config {
 pub(crate) enum ConfigError {
     #[error("reading {path}")]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("reading {path}")]
-    Encoding { path: PathBuf, source: EncodingError },
+    #[error("{path}, line {line}: {reason}")]
+    Encoding { path: PathBuf, line: usize, reason: &'static str },
     #[error("{path} cannot be read: one option per line, such as log = \"info\"")]
     NotToml { path: PathBuf, source: Box<toml::de::Error> },
     #[error("{path}: unknown key `{key}`{suggestion}")]
@@ -352,14 +354,9 @@ struct FileOptions {
 
 impl FileOptions {
     fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        let not_toml =
-            |source| ConfigError::NotToml { path: path.to_owned(), source: Box::new(source) };
-        let table: toml::Table = text
-            .parse()
-            .or_else(|error| options::quoted(text).parse().map_err(|_| not_toml(error)))?;
         let mut known: Vec<(String, String)> = Vec::new();
         let mut retired = Vec::new();
-        for (name, value) in table {
+        for (name, value) in table(path, text)? {
             if let Some(option) = RetiredOption::of_key(&name) {
                 retired.push(option);
                 continue;
@@ -385,15 +382,38 @@ impl FileOptions {
     }
 }
 
+/// Parses the file as TOML, with or without quotes around texts.
+fn table(path: &Path, text: &str) -> Result<toml::Table, ConfigError> {
+    let unreadable = |text: &str, offset: usize, reason| {
+        let line = text[..offset].matches('\n').count() + 1;
+        ConfigError::Encoding { path: path.to_owned(), line, reason }
+    };
+    if let Some(offset) = text.find('\0') {
+        return Err(unreadable(text, offset, spelling::ZERO_BYTE));
+    }
+    let parse = |text: String| {
+        let entries: BTreeMap<Spanned<String>, toml::Value> = toml::from_str(&text)?;
+        Ok::<_, toml::de::Error>((entries, text))
+    };
+    let (entries, parsed_text) = parse(text.to_owned())
+        .or_else(|error| parse(options::quoted(text)).map_err(|_| Box::new(error)))
+        .map_err(|source| ConfigError::NotToml { path: path.to_owned(), source })?;
+    let mut table = toml::Table::new();
+    for (name, value) in entries {
+        if value.to_string().contains(char::REPLACEMENT_CHARACTER) {
+            return Err(unreadable(&parsed_text, name.span().start, spelling::INVALID_CHARACTER));
+        }
+        table.insert(name.into_inner(), value);
+    }
+    Ok(table)
+}
+
 /// Reads the file. A missing file is an error only if the user has named it.
 fn read_file(named: Option<&Path>) -> Result<FileOptions, ConfigError> {
     let named = named.filter(|path| !path.as_os_str().is_empty());
     let path = named.unwrap_or(Path::new(DEFAULT_FILE));
     match fs::read(path) {
-        Ok(bytes) => match encoding::decode(&bytes) {
-            Ok(text) => FileOptions::parse(path, &text),
-            Err(source) => Err(ConfigError::Encoding { path: path.to_owned(), source }),
-        },
+        Ok(bytes) => FileOptions::parse(path, &encoding::decode(&bytes)),
         Err(error) if named.is_none() && error.kind() == io::ErrorKind::NotFound => {
             Ok(FileOptions::default())
         }
@@ -575,6 +595,29 @@ mod tests {
             let saved = tempfile::NamedTempFile::new().unwrap();
             fs::write(&saved, bytes).unwrap();
             assert_eq!(read_file(Some(saved.path())).unwrap().get("log").unwrap(), "warn");
+        }
+    }
+
+    #[test]
+    fn a_comment_in_windows_1252_changes_no_value() {
+        for bytes in [
+            b"# \xfc = \xe9\nstate-dir = \"/m\xc3\xbcller\" # caf\xe9\n".as_slice(),
+            b"# \xfc = \xe9\nstate-dir = /m\xc3\xbcller # caf\xe9\n",
+        ] {
+            let options = file(&encoding::decode(bytes)).unwrap();
+            assert_eq!(options.get("state-dir").unwrap(), "/müller");
+        }
+    }
+
+    #[test]
+    fn an_unreadable_value_is_refused_with_its_line() {
+        for (bytes, line, reason) in [
+            (b"# \xfc\nstate-dir = \"/m\xfcller\"".as_slice(), 2, spelling::INVALID_CHARACTER),
+            (b"log = a # b\r\n\r\nstate-dir = /m\xfcller\r\n", 3, spelling::INVALID_CHARACTER),
+            (b"#\0\n\0l\0o\0g\0=\0a\0", 1, spelling::ZERO_BYTE),
+        ] {
+            let error = file(&encoding::decode(bytes)).unwrap_err().to_string();
+            assert_eq!(error, format!("/etc/s.toml, line {line}: {reason}"));
         }
     }
 
