@@ -48,6 +48,8 @@ pub async fn force_new_cluster(
     let Opened { mut log, closed, mut machine, tables, .. } = opened;
     let snapshot = Tables::clone(&tables.borrow());
     let (applied, _) = machine.applied_state().await.map_err(failed)?;
+    // The new entries must follow the snapshot, which may be ahead of the log.
+    log.catch_up_with(applied).await.map_err(failed)?;
     let tables = replay(&log, snapshot, applied).await?;
     let written = write(&mut log, &tables, raft_id, &member, now).await;
     drop((log, machine));
@@ -184,8 +186,7 @@ async fn write(
     log.blocking_append(entries).await.map_err(failed)?;
     // A single voter has committed all entries on its disk. With this mark, the next start applies the new roles before
     // other managers connect: their leader would otherwise replace this log.
-    log.unwritten().set_applied(log_id(last.index + 2));
-    Ok(())
+    log.save_committed(Some(log_id(last.index + 2))).await.map_err(failed)
 }
 
 fn failed(error: impl std::error::Error + Send + Sync + 'static) -> StartError {

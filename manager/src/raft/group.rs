@@ -15,10 +15,11 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::commit_announcer::CommitAnnouncer;
 use super::compaction::UncoveredLog;
 use super::config::{HEARTBEAT_INTERVAL, QUORUM_SILENCE_MAX};
 use super::facts::{RaftView, Reachability, facts};
-use super::log::{LogEnd, UnwrittenEntries};
+use super::log::LogEnd;
 use super::metrics::{RoleWatch, await_metrics, quorum_silence, votes_alone};
 use super::network::PeerNetwork;
 use super::opening;
@@ -80,7 +81,7 @@ pub struct RaftGroup {
     raft_id: u64,
     log_end: LogEnd,
     snapshot: SnapshotFile,
-    unwritten: UnwrittenEntries,
+    announcer: CommitAnnouncer,
     tables: watch::Receiver<Arc<Tables>>,
     contact: PeerContact,
     tls: TlsContext,
@@ -105,11 +106,13 @@ impl RaftGroup {
             opened => opened?,
         };
         let contact = PeerContact::default();
-        let mut log = opened.log.with_manager(raft_id);
+        let mut log = opened.log;
         let prepared = log.catch_up_with(opened.machine.applied()).await;
         prepared.map_err(|error| StartError::Raft(Box::new(error)))?;
-        let (unwritten, log_end) = (log.unwritten(), log.end());
-        let network = PeerNetwork::new(tls.clone(), contact.clone(), unwritten.clone());
+        let log_end = log.end();
+        let announcer = CommitAnnouncer::default();
+        let network =
+            PeerNetwork::new(tls.clone(), contact.clone(), log_end.clone(), announcer.clone());
         let start = Raft::new(raft_id, config::of_openraft(), network, log, opened.machine);
         let raft = start.await.map_err(|error| StartError::Raft(Box::new(error)))?;
         Ok(Self {
@@ -118,7 +121,7 @@ impl RaftGroup {
             raft_id,
             log_end,
             snapshot: opened.snapshot,
-            unwritten,
+            announcer,
             tables: opened.tables,
             contact,
             tls,
@@ -169,15 +172,11 @@ impl RaftGroup {
         if self.leader_in(&metrics) == Leader::Own {
             self.contact.note_leader();
         }
-        let has_ended = metrics.running_state.is_err() || self.unwritten.failure().is_some();
-        has_ended || self.contact.is_removed_for(LEADERLESS_MAX)
+        metrics.running_state.is_err() || self.contact.is_removed_for(LEADERLESS_MAX)
     }
 
     /// Returns the error that ended Raft; `None` while Raft runs.
     pub fn failure(&self) -> Option<Box<dyn std::error::Error + Send + Sync>> {
-        if let Some(error) = self.unwritten.failure() {
-            return Some(Box::new(error));
-        }
         let state = self.raft.metrics().borrow_watched().running_state.clone();
         state.err().map(Into::into)
     }
@@ -369,40 +368,13 @@ impl RaftGroup {
     }
 
     /// Runs the tasks of every manager, leader or not, until cancelled: starts an election when a majority hears no
-    /// leader, takes snapshots, and ends Raft when the disk fails.
+    /// leader, takes snapshots, and announces commits.
     pub async fn run(&self, cancel: CancellationToken) {
         let log = (self.raft.clone(), self.log_end.clone());
         let elections = election::run(log, self.tls.clone(), self.contact.clone());
-        let all = async {
-            tokio::join!(
-                self.keep_log_short(),
-                elections,
-                self.tell_commits(),
-                self.end_with_disk()
-            )
-        };
+        let announcements = self.announcer.run(&self.raft, &self.log_end);
+        let all = async { tokio::join!(self.keep_log_short(), elections, announcements) };
         cancel.run_until_cancelled(all).await;
-    }
-
-    async fn tell_commits(&self) {
-        loop {
-            self.unwritten.await_announcement().await;
-            if self.raft.trigger().heartbeat().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Ends Raft after a disk error, because openraft takes early replicated entries for written.
-    async fn end_with_disk(&self) {
-        self.unwritten.await_failure().await;
-        self.shut_down().await;
-    }
-
-    async fn shut_down(&self) {
-        if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "Raft did not stop cleanly; the manager stops anyway");
-        }
     }
 
     /// Compacts the log: takes snapshots when due, until Raft stops.
@@ -466,7 +438,9 @@ impl RaftGroup {
 
     /// Stops Raft and waits until its files are closed, so that they can be opened again.
     pub async fn stop(&self) {
-        self.shut_down().await;
+        if let Err(error) = self.raft.shutdown().await {
+            tracing::warn!(%error, "Raft did not stop cleanly; the manager stops anyway");
+        }
         let closed = lock(&self.closed).take();
         if let Some(closed) = closed
             && timeout(CLOSE_TIMEOUT, closed).await.is_err()

@@ -21,6 +21,7 @@
 //! milliseconds.
 
 mod activity_file;
+mod commit_announcer;
 mod compaction;
 mod config;
 mod election;

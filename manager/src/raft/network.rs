@@ -28,8 +28,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
+use super::commit_announcer::CommitAnnouncer;
 use super::config::HEARTBEAT_INTERVAL;
-use super::log::UnwrittenEntries;
+use super::log::LogEnd;
 use super::messages::{Addressed, Answer, AppendAnswer, Candidacy, PeerError, VoteMessage};
 use super::peer_contact::PeerContact;
 use super::replication_stream::{ReplicationStream, exchange};
@@ -56,16 +57,22 @@ type CallResult<T> = Result<T, RPCError<TypeConfig>>;
 pub(super) struct PeerNetwork {
     tls: TlsContext,
     contact: PeerContact,
-    unwritten: UnwrittenEntries,
+    log_end: LogEnd,
+    announcer: CommitAnnouncer,
     channels: BTreeMap<String, Channel>,
     /// Ends the calls when Raft stops. openraft would let them finish, and they keep the log's file open.
     stop: DropGuard,
 }
 
 impl PeerNetwork {
-    pub(super) fn new(tls: TlsContext, contact: PeerContact, unwritten: UnwrittenEntries) -> Self {
+    pub(super) fn new(
+        tls: TlsContext,
+        contact: PeerContact,
+        log_end: LogEnd,
+        announcer: CommitAnnouncer,
+    ) -> Self {
         let stop = CancellationToken::new().drop_guard();
-        Self { tls, contact, unwritten, channels: BTreeMap::new(), stop }
+        Self { tls, contact, log_end, announcer, channels: BTreeMap::new(), stop }
     }
 }
 
@@ -85,7 +92,8 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
             target,
             client,
             contact: self.contact.clone(),
-            unwritten: self.unwritten.clone(),
+            log_end: self.log_end.clone(),
+            announcer: self.announcer.clone(),
             stream: None,
             second_client: None,
             addr: node.addr.clone(),
@@ -105,7 +113,8 @@ pub(super) struct PeerClient {
     target: u64,
     client: RaftClient<Channel>,
     contact: PeerContact,
-    unwritten: UnwrittenEntries,
+    log_end: LogEnd,
+    announcer: CommitAnnouncer,
     stream: Option<ReplicationStream>,
     /// Second connection of a client for heartbeats, for short messages while a long message fills the first.
     second_client: Option<RaftClient<Channel>>,
@@ -118,16 +127,12 @@ struct AcceptedAppend {
     at: Instant,
     last: Option<LogId>,
     commit: Option<LogId>,
-    /// Value of [`UnwrittenEntries::announcements`] when the request was sent.
-    announcements: u64,
 }
 
 impl AcceptedAppend {
     /// Says whether `rpc` can be skipped: it has no entries, and follows right after this request.
-    fn covers(&self, rpc: &AppendRequest, announcements: u64) -> bool {
-        rpc.entries.is_empty()
-            && self.at.elapsed() < HEARD_JUST_NOW
-            && (self.last, self.announcements) == (rpc.prev_log_id, announcements)
+    fn covers(&self, rpc: &AppendRequest) -> bool {
+        rpc.entries.is_empty() && self.at.elapsed() < HEARD_JUST_NOW && self.last == rpc.prev_log_id
     }
 }
 
@@ -135,16 +140,14 @@ impl PeerClient {
     /// Says whether this leader sends no messages, because no majority answers or the disk hangs: the followers then
     /// elect another leader.
     fn is_mute(&self) -> bool {
-        self.contact.is_mute() || self.unwritten.is_stuck()
+        self.contact.is_mute() || self.log_end.disk_hangs()
     }
 
-    /// Says whether `rpc` can wait. openraft announces each commit in a separate message, and the next entry waits for
-    /// the answer. Under steady writes, the next entry carries the commit index as well; otherwise
-    /// [`UnwrittenEntries::await_announcement`] announces the commit.
+    /// Says whether `rpc` can be skipped. If it has a new commit, the [`CommitAnnouncer`] takes that over.
     fn can_wait(&self, rpc: &AppendRequest, accepted: &AcceptedAppend) -> bool {
-        let is_covered = accepted.covers(rpc, self.unwritten.announcements());
+        let is_covered = accepted.covers(rpc);
         if is_covered && accepted.commit < rpc.leader_commit {
-            self.unwritten.defer(rpc.leader_commit);
+            self.announcer.defer(rpc.leader_commit);
         }
         is_covered
     }
@@ -159,24 +162,21 @@ impl PeerClient {
         while accepted.as_ref().is_some_and(|accepted| self.can_wait(&rpc, accepted)) {
             rpc = requests.next().await?;
         }
-        let announcements = self.unwritten.announcements();
-        let result = self.append(&mut rpc).await;
+        let result = self.append(&rpc).await;
         let accepted = matches!(result, Ok(Ok(_))).then(|| AcceptedAppend {
             at: Instant::now(),
             last: rpc.last_log_id(),
             commit: rpc.leader_commit,
-            announcements,
         });
         Some((result, accepted))
     }
 
-    /// Sends entries or a heartbeat, after lowering the commit index in `rpc` to what followers may be told.
-    async fn append(&mut self, rpc: &mut AppendRequest) -> CallResult<AppendResult<TypeConfig>> {
-        rpc.leader_commit = self.unwritten.announceable(rpc.leader_commit);
+    /// Sends entries or a heartbeat.
+    async fn append(&mut self, rpc: &AppendRequest) -> CallResult<AppendResult<TypeConfig>> {
         if self.is_mute() {
             return Err(unreachable_because("this leader should not lead"));
         }
-        let payload = document::encode(&Addressed { to: self.target, message: &*rpc });
+        let payload = document::encode(&Addressed { to: self.target, message: rpc });
         let answered = exchange(self.stream.take(), self.client.clone(), RaftMessage { payload });
         let received = tokio::select! {
             biased;
@@ -309,10 +309,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
 
     async fn append_entries(
         &mut self,
-        mut rpc: AppendRequest,
+        rpc: AppendRequest,
         _option: RPCOption,
     ) -> CallResult<AppendResult<TypeConfig>> {
-        self.append(&mut rpc).await
+        self.append(&rpc).await
     }
 
     /// Sends one request at a time, until one is not accepted.
@@ -387,11 +387,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_request_without_entries_is_spared_after_an_answer_that_says_as_much() {
         let last = Some(log_id(1, 5));
-        let accepted = AcceptedAppend { at: Instant::now(), last, commit: None, announcements: 7 };
-        assert!(accepted.covers(&request(5, 5), 7));
-        assert!(!accepted.covers(&request(5, 5), 8), "a commit was announced");
-        assert!(!accepted.covers(&request(5, 6), 7) && !accepted.covers(&request(4, 4), 7));
+        let accepted = AcceptedAppend { at: Instant::now(), last, commit: None };
+        assert!(accepted.covers(&request(5, 5)));
+        assert!(!accepted.covers(&request(5, 6)) && !accepted.covers(&request(4, 4)));
         sleep(HEARD_JUST_NOW).await;
-        assert!(!accepted.covers(&request(5, 5), 7));
+        assert!(!accepted.covers(&request(5, 5)));
     }
 }

@@ -95,7 +95,7 @@ fn open_files(
     let sealer = Arc::new(Sealer::new(&key, cluster, node));
     let (log, closed) = LogStore::open(&path, Arc::clone(&sealer))?;
     let snapshot = SnapshotFile::new(directory, sealer);
-    let (machine, tables) = StateMachine::open(snapshot.clone(), log.unwritten())?;
+    let (machine, tables) = StateMachine::open(snapshot.clone())?;
     Ok(Opened { log, closed, snapshot, machine, tables })
 }
 

@@ -9,7 +9,6 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use swarmnet_model::Tables;
 use tokio::sync::watch;
 
-use super::log::UnwrittenEntries;
 use super::snapshot::{SnapshotError, SnapshotFile, StoredSnapshot};
 use super::threads::spawn_blocking;
 use super::types::{LogId, Membership, Snapshot, SnapshotMeta, TypeConfig};
@@ -20,14 +19,12 @@ pub(super) struct StateMachine {
     applied: Option<LogId>,
     membership: Membership,
     file: SnapshotFile,
-    unwritten: UnwrittenEntries,
 }
 
 impl StateMachine {
     /// Loads the snapshot from disk, if any. Blocking.
     pub(super) fn open(
         file: SnapshotFile,
-        unwritten: UnwrittenEntries,
     ) -> Result<(Self, watch::Receiver<Arc<Tables>>), SnapshotError> {
         let (tables, applied, membership) = match file.load()? {
             None => (Tables::default(), None, Membership::default()),
@@ -36,7 +33,7 @@ impl StateMachine {
             }
         };
         let (tables_tx, tables_rx) = watch::channel(Arc::new(tables));
-        Ok((Self { tables: tables_tx, applied, membership, file, unwritten }, tables_rx))
+        Ok((Self { tables: tables_tx, applied, membership, file }, tables_rx))
     }
 
     /// Returns the last entry whose changes the tables hold.
@@ -73,10 +70,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             self.applied = Some(entry.log_id);
             answers.extend(responder.map(|responder| (responder, outcome)));
-        }
-        if let Some(log_id) = self.applied {
-            self.unwritten.on_disk(log_id.index).await.map_err(io::Error::other)?;
-            self.unwritten.set_applied(log_id);
         }
         // Published before the proposers get their answers, because a proposer must see its own write.
         if tables.version != before {

@@ -11,7 +11,7 @@ use swarmnet_model::{ClusterId, NodeId, NodeState, NodeStatus, Timestamp};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use super::log::{DamagedRecord, LogError, LogStore, RecordKind, Sealer, UnwrittenEntries};
+use super::log::{DamagedRecord, LogError, LogStore, RecordKind, Sealer};
 use super::snapshot::{SnapshotError, SnapshotFile};
 use super::state_machine::StateMachine;
 use super::types::{Entry, LeaderId, LogId, TypeConfig, Vote};
@@ -28,8 +28,7 @@ pub(super) fn open(directory: &Path) -> Result<(LogStore, oneshot::Receiver<()>)
 }
 
 fn machine(directory: &Path) -> Result<StateMachine, SnapshotError> {
-    StateMachine::open(SnapshotFile::new(directory, sealer()), UnwrittenEntries::default())
-        .map(|(machine, _)| machine)
+    StateMachine::open(SnapshotFile::new(directory, sealer())).map(|(machine, _)| machine)
 }
 
 pub(super) fn log_id(term: u64, index: u64) -> LogId {
@@ -127,7 +126,7 @@ async fn truncation_and_purge_last_over_a_restart() {
     log.truncate_after(Some(log_id(3, 6))).await.unwrap();
     assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(log_id(3, 6)));
     log.blocking_append([entry(4, 7)]).await.unwrap();
-    log.unwritten().set_applied(log_id(4, 7));
+    log.save_committed(Some(log_id(4, 7))).await.unwrap();
     drop(log);
     closed.await.unwrap_err();
 

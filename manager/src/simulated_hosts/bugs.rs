@@ -12,7 +12,7 @@ pub(super) enum Bug {
     LosesWhatItWrote,
     /// A manager votes with its old Raft id after it has lost its log.
     VotesWithoutItsLog,
-    /// A leader answers when a follower has the entry, before its own disk has it.
+    /// A manager reports an entry as flushed before its disk has it.
     AnswersBeforeItsDisk,
     /// A manager reads its own tables without asking the leader whether they are current.
     ReadsWithoutTheLeader,

@@ -225,7 +225,60 @@ fn managers_follow_a_leader_whose_disk_is_the_slowest() {
     });
 }
 
-/// Heartbeats wait behind a follower's write, and must still renew the leader's lease.
+/// The followers are a majority without that disk, so the leader could go on until its queue is full.
+#[test]
+fn a_leader_whose_disk_hangs_gives_way() {
+    with_leader(1, |world| {
+        let leader = world.leader().expect("somebody leads");
+        world.hosts[leader].disk.hangs.store(true, Ordering::Relaxed);
+        world.pass(OUTAGE_MAX).unwrap();
+        assert!(world.leader().is_some_and(|successor| successor != leader));
+        world.hosts[leader].disk.hangs.store(false, Ordering::Relaxed);
+        world.pass(OUTAGE_MAX).unwrap();
+        world.everything_works().unwrap();
+    });
+}
+
+#[test]
+fn a_leader_whose_write_fails_ends_its_raft_and_says_why() {
+    with_leader(1, |world| {
+        let leader = world.leader().expect("somebody leads");
+        let manager = world.hosts[leader].manager().clone().unwrap();
+        world.hosts[leader].disk.is_full.store(true, Ordering::Relaxed);
+        world.pass(Duration::from_millis(500)).unwrap();
+        let failure = manager.failure().expect("Raft has ended").to_string();
+        assert!(failure.contains("the journal of the Raft log"), "{failure}");
+        drop(manager);
+        world.hosts[leader].disk.is_full.store(false, Ordering::Relaxed);
+        world.pass(OUTAGE_MAX).unwrap();
+        world.everything_works().unwrap();
+    });
+}
+
+/// The followers have committed entries that the leader's snapshot holds and its log on disk lacks.
+#[test]
+fn a_leader_whose_snapshot_is_ahead_of_its_log_starts_again() {
+    with_leader(1, |world| {
+        let leader = world.leader().expect("somebody leads");
+        let version = |host: &Host| host.manager().as_ref().unwrap().store().snapshot().version;
+        world.hosts[leader].disk.hangs.store(true, Ordering::Relaxed);
+        world.pass(Duration::from_millis(100)).unwrap();
+        let before = version(&world.hosts[leader]);
+        world.pass(Duration::from_millis(600)).unwrap();
+        let applied = version(&world.hosts[leader]);
+        assert!(applied > before, "entries are applied without this disk");
+        world.hosts[leader].compact();
+        world.pass(Duration::from_millis(100)).unwrap();
+        assert!(world.hosts[leader].state_dir().join("raft/snapshot").exists());
+        world.hosts[leader].kill();
+        world.hosts[leader].disk.hangs.store(false, Ordering::Relaxed);
+        world.hosts[leader].start();
+        world.pass(OUTAGE_MAX).unwrap();
+        world.everything_works().unwrap();
+    });
+}
+
+/// Heartbeats must renew the leader's lease while its entries wait for the followers' disks.
 #[test]
 fn a_leader_stays_while_its_followers_need_over_a_second_for_a_write() {
     with_leader(1, |world| {

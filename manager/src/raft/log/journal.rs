@@ -71,6 +71,8 @@ impl LogJournal {
         }
         let framed = [length.to_le_bytes().as_slice(), &record].concat();
         let written = self.file.write_all_at(&framed, self.at as u64);
+        #[cfg(test)]
+        let written = written.and_then(|()| crate::raft::simulated_disk::check_room());
         written.and_then(|()| self.file.sync_data()).map_err(unusable(&self.path))?;
         self.at = end.next_multiple_of(BLOCK_BYTES);
         Ok(true)

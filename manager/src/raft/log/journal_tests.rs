@@ -21,7 +21,7 @@ use crate::store::{Change, Transaction};
 const BLOCK_BYTES: u64 = 4 << 10;
 
 /// Returns an entry of about `bytes` bytes.
-fn entry(index: u64, bytes: usize) -> Entry {
+pub(super) fn entry(index: u64, bytes: usize) -> Entry {
     let status = NodeStatus::new(NodeState::Ready, &"x".repeat(bytes), [10, 0, 0, 1].into());
     let change = Change::SetNodeStatus { id: NodeId::from_text("n1"), status };
     let transaction = Transaction::new(Timestamp(1), [change]);
@@ -29,7 +29,7 @@ fn entry(index: u64, bytes: usize) -> Entry {
 }
 
 /// Copies the files as a crash at this moment would leave them.
-fn killed(directory: &Path) -> TempDir {
+pub(super) fn killed(directory: &Path) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     for file in fs::read_dir(directory).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
@@ -48,7 +48,7 @@ async fn killed_after(entries: u64) -> TempDir {
     killed(directory.path())
 }
 
-async fn indexes(log: &mut LogStore) -> Vec<u64> {
+pub(super) async fn indexes(log: &mut LogStore) -> Vec<u64> {
     let entries = log.try_get_log_entries(..).await.unwrap();
     entries.iter().map(|entry| entry.log_id.index).collect()
 }

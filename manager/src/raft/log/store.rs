@@ -6,9 +6,13 @@
 //! ```
 //!
 //! Invariants: writes reach the disk in the order in which Raft requested them; an entry can be read as soon as
-//! `append` returns; `append` returns only after the fsync, except for entries that a leader replicates first
-//! (`unwritten_entries`); an entry leaves memory only when the database has it. The commit mark is written together
-//! with other writes, because a restarted manager gets the newest commit from its leader.
+//! `append` returns, and is reported as flushed after its fsync; an entry leaves memory only when the database has it.
+//! The commit mark is written together with other writes, because a restarted manager gets the newest commit from its
+//! leader.
+//!
+//! A leader replicates an entry while its own disk writes it, and a majority need not include that disk. So a manager
+//! may apply an entry, or take a snapshot of it, before its log has it on disk. After a crash, `catch_up_with` closes
+//! the gap between log and snapshot.
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -18,15 +22,16 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
+use openraft::{LogState, OptionalSend, RaftLogReader};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::database::{EntryBatch, LogContents, LogDatabase, LogError, LogWrite};
 use super::journaled_disk::JournaledDisk;
 use super::record::Sealer;
-use super::unwritten_entries::UnwrittenEntries;
 use crate::raft::threads::{self, spawn_blocking};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 
@@ -38,6 +43,8 @@ const REPLICATION_BYTES_MAX: usize = 512 << 10;
 const QUEUE_MAX: usize = 1_024;
 /// Requests written with one fsync.
 const GROUP_MAX: usize = 256;
+/// A disk that needs longer than this for one write hangs, and another manager should lead.
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Raft log of one manager; clones share the log.
 #[derive(Clone)]
@@ -45,9 +52,6 @@ pub(in crate::raft) struct LogStore {
     database: Arc<LogDatabase>,
     state: Arc<Mutex<State>>,
     writer: mpsc::Sender<WriteRequest>,
-    unwritten: UnwrittenEntries,
-    /// Raft id of this manager, which may replicate entries before writing them.
-    own: Option<u64>,
 }
 
 /// State of the log in memory.
@@ -61,6 +65,8 @@ struct State {
     /// Encoded bytes of all entries ever appended. The size of the file stands for the entries that it held at the
     /// start.
     appended_bytes: u64,
+    /// Start of the write that the disk has not finished.
+    writing_since: Option<Instant>,
 }
 
 struct RecentEntry {
@@ -73,13 +79,15 @@ struct RecentEntry {
 /// Request to the writer thread, with the receiver of the result.
 struct WriteRequest {
     writes: Vec<LogWrite>,
+    /// Commit mark to save with the writes. openraft commits only entries that it has appended, so this mark names an
+    /// entry of an earlier request. A newer mark could reach the disk before its entry, and the next start would fail.
+    committed: Option<LogId>,
     answer: WriteAnswer,
 }
 
 enum WriteAnswer {
     Notify(oneshot::Sender<Result<(), Arc<LogError>>>),
-    /// Entries replicated before they are written: [`UnwrittenEntries`] tells when they are on disk.
-    Replicated,
+    Flushed(IOFlushed<TypeConfig>),
 }
 
 /// Reader of the log's counters that does not keep the file open.
@@ -100,6 +108,12 @@ impl LogEnd {
     /// Returns the index of the newest entry that memory had no room for.
     pub(in crate::raft) fn evicted(&self) -> Option<u64> {
         self.0.lock().expect("no holder of this lock panics").evicted
+    }
+
+    /// Says whether a write has waited for the disk for longer than `DISK_TIMEOUT`.
+    pub(in crate::raft) fn disk_hangs(&self) -> bool {
+        let writing_since = self.0.lock().expect("no holder of this lock panics").writing_since;
+        writing_since.is_some_and(|start| start.elapsed() > DISK_TIMEOUT)
     }
 }
 
@@ -125,46 +139,13 @@ impl LogStore {
             recent_bytes: 0,
             evicted: None,
             appended_bytes: fs::metadata(path).map_or(0, |file| file.len()),
+            writing_since: None,
         }));
         let (requests_tx, requests_rx) = mpsc::channel(QUEUE_MAX);
-        let unwritten = UnwrittenEntries::default();
-        let thread = LogWriter {
-            disk,
-            state: Arc::clone(&state),
-            requests: requests_rx,
-            unwritten: unwritten.clone(),
-        };
+        let thread =
+            LogWriter { disk, state: Arc::clone(&state), requests: requests_rx, failure: None };
         threads::spawn("raft-log", thread.run()).map_err(redb::Error::Io)?;
-        Ok((Self { database, state, writer: requests_tx, unwritten, own: None }, closed_rx))
-    }
-
-    /// Allows this manager to replicate entries before writing them, as leader. If the manager led before the restart,
-    /// its leadership ends: followers may have entries that this disk lacks.
-    pub(in crate::raft) fn with_manager(mut self, raft_id: u64) -> Self {
-        self.own = Some(raft_id);
-        if let Some(vote) = &mut self.state().contents.vote
-            && vote.leader_id.node_id == raft_id
-        {
-            vote.committed = false;
-        }
-        self
-    }
-
-    /// Returns the tracker of entries that were replicated and are not on disk.
-    pub(in crate::raft) fn unwritten(&self) -> UnwrittenEntries {
-        self.unwritten.clone()
-    }
-
-    /// Says whether an entry may be replicated before it is written: an entry that this manager creates as leader,
-    /// without a membership change.
-    fn may_replicate_first(&self, entry: &Entry) -> bool {
-        let vote = self.state().contents.vote;
-        let leads = vote.is_some_and(|vote| {
-            vote.committed
-                && self.own == Some(vote.leader_id.node_id)
-                && vote.leader_id == entry.log_id.leader_id
-        });
-        leads && !matches!(entry.payload, EntryPayload::Membership(_))
+        Ok((Self { database, state, writer: requests_tx }, closed_rx))
     }
 
     /// Returns the indexes of the entries that are neither in the log nor in a snapshot which ends at `applied`.
@@ -175,7 +156,7 @@ impl LogStore {
     }
 
     /// Brings the vote and the log up to a snapshot that ends at `applied`, as openraft requires. They are older after
-    /// a restore or a migration, which write only a snapshot, and after a crash right after a snapshot has arrived.
+    /// a restore or a migration, which write only a snapshot, and after a crash right after a snapshot was saved.
     pub(in crate::raft) async fn catch_up_with(
         &mut self,
         applied: Option<LogId>,
@@ -197,7 +178,8 @@ impl LogStore {
     }
 
     async fn send(&self, writes: Vec<LogWrite>, answer: WriteAnswer) -> io::Result<()> {
-        let sent = self.writer.send(WriteRequest { writes, answer }).await;
+        let committed = self.state().contents.committed;
+        let sent = self.writer.send(WriteRequest { writes, committed, answer }).await;
         sent.map_err(|_| io::Error::other(LogError::Stopped))
     }
 
@@ -283,7 +265,8 @@ struct LogWriter {
     disk: JournaledDisk,
     state: Arc<Mutex<State>>,
     requests: mpsc::Receiver<WriteRequest>,
-    unwritten: UnwrittenEntries,
+    /// Error after which the disk gets no more writes.
+    failure: Option<Arc<LogError>>,
 }
 
 impl LogWriter {
@@ -297,9 +280,9 @@ impl LogWriter {
             }
             self.write_group(group).await;
         }
-        // All applied entries are committed.
-        if self.unwritten.failure().is_none()
-            && let Err(error) = self.disk.close(self.unwritten.applied())
+        let committed = self.state().contents.committed;
+        if self.failure.is_none()
+            && let Err(error) = self.disk.close(committed)
         {
             tracing::warn!(
                 %error,
@@ -310,25 +293,32 @@ impl LogWriter {
 
     /// Writes a group with one fsync.
     async fn write_group(&mut self, group: Vec<WriteRequest>) {
+        let committed = group.last().and_then(|request| request.committed);
         let (mut writes, mut answers) = (Vec::new(), Vec::new());
         for request in group {
             writes.extend(request.writes);
             answers.push(request.answer);
         }
+        self.state().writing_since = Some(Instant::now());
         threads::disk_turns().await;
-        let result = self.write(writes);
-        for answer in answers {
+        let result = self.write(writes, committed);
+        self.state().writing_since = None;
+        // Newest first: its report covers all earlier entries, so openraft wakes only once.
+        for answer in answers.into_iter().rev() {
             answer.give(&result);
         }
     }
 
-    fn write(&mut self, writes: Vec<LogWrite>) -> Result<(), Arc<LogError>> {
+    fn write(
+        &mut self,
+        writes: Vec<LogWrite>,
+        committed: Option<LogId>,
+    ) -> Result<(), Arc<LogError>> {
         // Entries behind a gap could not be read after a restart.
-        if let Some(failure) = self.unwritten.failure() {
-            return Err(failure);
+        if let Some(failure) = &self.failure {
+            return Err(Arc::clone(failure));
         }
-        let indexes: Vec<u64> = writes.iter().filter_map(LogWrite::entry).collect();
-        let stored = self.disk.write(writes, self.unwritten.applied()).map_err(|error| {
+        let stored = self.disk.write(writes, committed).map_err(|error| {
             let cause = error.source().map(ToString::to_string);
             tracing::error!(
                 %error,
@@ -336,13 +326,14 @@ impl LogWriter {
                 "cannot write the Raft log; this manager cannot participate in Raft until this is \
                  fixed"
             );
-            let error = Arc::new(error);
-            self.unwritten.fail(Arc::clone(&error));
-            error
+            Arc::clone(self.failure.insert(Arc::new(error)))
         })?;
-        self.unwritten.remove(indexes.into_iter());
-        self.state.lock().expect("no holder of this lock panics").stored(stored);
+        self.state().stored(stored);
         Ok(())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no holder of this lock panics")
     }
 }
 
@@ -351,7 +342,10 @@ impl WriteAnswer {
         match self {
             // The requester may be gone; the write stays.
             Self::Notify(requester) => drop(requester.send(result.clone())),
-            Self::Replicated => {}
+            // An error ends Raft.
+            Self::Flushed(callback) => {
+                callback.io_completed(result.clone().map_err(io::Error::other));
+            }
         }
     }
 }
@@ -402,8 +396,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // The writer thread saves the last applied entry as the mark, with its next writes; a separate write for each
-        // commit would slow all writes down.
+        // The writer thread saves the mark with the next writes; a separate write for each commit would slow all writes
+        // down.
         self.state().contents.committed = committed;
         Ok(())
     }
@@ -417,27 +411,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (mut writes, mut indexes) = (Vec::new(), Vec::new());
-        let mut replicate_first = true;
+        let mut writes = Vec::new();
         for entry in entries {
             let encoded = swarmnet_proto::document::encode(&entry);
             let (index, term, bytes) =
                 (entry.log_id.index, entry.log_id.leader_id.term, encoded.len());
-            replicate_first = replicate_first && self.may_replicate_first(&entry);
             self.state().append(Arc::new(entry), bytes);
             writes.push(LogWrite::Append { index, term, encoded });
-            indexes.push(index);
         }
-        if replicate_first {
-            self.unwritten.add(indexes.into_iter());
-            self.send(writes, WriteAnswer::Replicated).await?;
-        } else {
-            // The callback alone would not do: openraft replicates an entry as soon as this call returns, and takes a
-            // later callback as proof that all earlier entries are written.
-            self.send_and_wait(writes).await?;
-        }
-        callback.io_completed(Ok(()));
-        Ok(())
+        #[cfg(test)]
+        let callback = crate::raft::simulated_disk::with_planted_bug(callback);
+        self.send(writes, WriteAnswer::Flushed(callback)).await
     }
 
     async fn truncate_after(&mut self, kept: Option<LogId>) -> io::Result<()> {
