@@ -28,10 +28,10 @@ pub(super) fn of_openraft() -> Arc<Config> {
         // `election::run` starts the elections, also after the restart of a leader.
         enable_elect: false,
         enable_leader_restore: Some(false),
-        // Managers of earlier releases lack openraft's pre-vote.
+        // openraft's pre-vote refuses while the lease runs, which would delay a failover.
         enable_pre_vote: Some(false),
         // A removed leader has this time to announce the commit. Then the others elect a leader as usual: `network`
-        // does not send openraft's request to take over, which earlier releases lack.
+        // does not send openraft's request to take over.
         removed_leader_step_down: StepDownPolicy::After(HEARTBEAT_MS),
         // A manager whose disk was set back gets the lost entries again.
         allow_log_reversion: Some(true),

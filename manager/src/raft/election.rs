@@ -2,8 +2,8 @@
 //! it.
 //!
 //! Without a pre-vote, a manager that comes back after a network partition would begin a new term and depose a healthy
-//! leader. Managers of earlier releases lack openraft's pre-vote. So openraft's own elections are off, and this loop
-//! starts all elections.
+//! leader. openraft's own pre-vote refuses while the leader's lease runs, which would make a failover take over two
+//! seconds instead of half a second. So openraft's elections are off, and this loop starts all elections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -13,6 +13,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use swarmnet_model::Backoff;
 use swarmnet_proto::document;
 use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::RaftMessage;
@@ -48,24 +49,26 @@ const BACKOFF_MAX: Duration = Duration::from_millis(3_200);
 
 /// Pause between the elections of a manager, which doubles until a leader has committed an entry. While disks
 /// hang, pre-votes succeed, and each further election would only void the votes that are being written.
-#[derive(Default)]
-struct Backoff {
+struct ElectionPause {
     /// End of the pause, and the last applied entry at its start.
     last: Option<(Instant, Option<LogId>)>,
-    pause: Duration,
+    backoff: Backoff,
 }
 
-impl Backoff {
+impl ElectionPause {
+    fn new() -> Self {
+        Self { last: None, backoff: Backoff::new(ANSWER_TIMEOUT, BACKOFF_MAX) }
+    }
+
     fn allows(&mut self, applied: Option<LogId>) -> bool {
         if self.last.is_some_and(|(_, before)| before != applied) {
-            *self = Self::default();
+            *self = Self::new();
         }
         self.last.is_none_or(|(end, _)| Instant::now() >= end)
     }
 
     fn note_election(&mut self, applied: Option<LogId>) {
-        self.pause = (self.pause * 2).clamp(ANSWER_TIMEOUT, BACKOFF_MAX);
-        self.last = Some((Instant::now() + self.pause, applied));
+        self.last = Some((Instant::now() + self.backoff.next_wait(), applied));
     }
 }
 
@@ -73,7 +76,8 @@ impl Backoff {
 pub(super) async fn run((raft, log_end): (Raft, LogEnd), tls: TlsContext, contact: PeerContact) {
     let mut pre_vote =
         PreVoteClient { tls, contact: contact.clone(), log_end, clients: BTreeMap::new() };
-    let (mut leads_since, mut backoff) = (None, Backoff::default());
+    let mut leads_since = None;
+    let mut pause = ElectionPause::new();
     let mut roles = RoleWatch::new(&raft);
     let mut calm = Duration::ZERO;
     let mut was_single = false;
@@ -100,10 +104,10 @@ pub(super) async fn run((raft, log_end): (Raft, LogEnd), tls: TlsContext, contac
         leads_since = None;
         contact.set_mute(false);
         calm = contact.time_until_silence();
-        if !backoff.allows(metrics.last_applied) || !pre_vote.is_won(&metrics).await {
+        if !pause.allows(metrics.last_applied) || !pre_vote.is_won(&metrics).await {
             continue;
         }
-        backoff.note_election(metrics.last_applied);
+        pause.note_election(metrics.last_applied);
         if raft.trigger().elect(false).await.is_err() {
             return;
         }
