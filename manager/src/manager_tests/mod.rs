@@ -504,7 +504,7 @@ async fn workers_and_strangers_get_nothing_of_raft() {
     let mut host = Host::found(&cluster).await;
     let worker = identity(&cluster, "w1", Role::Worker);
     let refusal = RaftClient::new(worker.channel(&host.addr))
-        .append_entries(RaftMessage { payload: b"{}".to_vec() })
+        .replicate(tokio_stream::once(RaftMessage { payload: b"{}".to_vec() }))
         .await
         .unwrap_err();
     assert_eq!(refusal.code(), tonic::Code::PermissionDenied);
@@ -517,7 +517,7 @@ async fn workers_and_strangers_get_nothing_of_raft() {
     assert_eq!(asked.unwrap_err().code, Code::PermissionDenied);
     let stranger = || channel_to_pinned_root(&host.addr, &cluster.root_ca.certificate_pem).unwrap();
     for path in [
-        "/swarmnet.v1.Raft/AppendEntries",
+        "/swarmnet.v1.Raft/Replicate",
         "/swarmnet.v1.Raft/InstallSnapshot",
         "/swarmnet.v1.Control/Call",
         "/swarmnet.v1.Dispatcher/Report",

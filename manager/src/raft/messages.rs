@@ -1,10 +1,9 @@
-//! Raft's messages between managers, as JSON documents. Earlier releases send and expect exactly these forms, whatever
-//! openraft's present types look like. `snapshot_pieces` has the form of a snapshot piece.
+//! Raft's messages between managers, as JSON documents. The forms are defined here, so that a change of openraft's
+//! types does not break a swarm during its upgrade. `snapshot_pieces` has the form of a snapshot piece.
 
 use openraft::errors::Fatal;
 use openraft::raft::{AppendError, AppendResult};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::types::{LogId, TypeConfig, Vote};
 
@@ -81,18 +80,13 @@ pub(super) enum PeerError {
     #[error("the other manager lacks the earlier pieces of the snapshot")]
     #[serde(rename = "APIError")]
     Piece(PieceError),
-    /// The form of the reason differs between releases, so it serves only as text.
     #[error("Raft has stopped on the other manager: {0}")]
-    Fatal(Value),
+    Fatal(String),
 }
 
 impl From<Fatal<TypeConfig>> for PeerError {
     fn from(fatal: Fatal<TypeConfig>) -> Self {
-        Self::Fatal(Value::from(match fatal {
-            Fatal::Panicked => "Panicked",
-            // Earlier releases cannot decode openraft's storage errors. The receiver logs them itself.
-            Fatal::Stopped | Fatal::StorageError(_) => "Stopped",
-        }))
+        Self::Fatal(fatal.to_string())
     }
 }
 

@@ -187,7 +187,7 @@ impl PeerClient {
         let received =
             received.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
         let received = received.map(|(stream, answer)| {
-            self.stream = stream;
+            self.stream = Some(stream);
             answer
         });
         let answer: Answer<AppendAnswer> = self.decode_answer(received)?;
@@ -303,7 +303,7 @@ fn unreachable_because(reason: &str) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::from_string(reason))
 }
 
-/// Leaves out `pre_vote` and `transfer_leader`, which earlier releases lack; openraft then sends neither.
+/// Leaves out `pre_vote` and `transfer_leader`, because `election` starts all elections; openraft then sends neither.
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = Vec<u8>;
 

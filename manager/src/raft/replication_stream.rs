@@ -7,7 +7,7 @@ use swarmnet_proto::v1::raft_client::RaftClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 /// Open gRPC stream that carries log entries or heartbeats to one manager.
 pub(super) struct ReplicationStream {
@@ -37,29 +37,20 @@ impl ReplicationStream {
     }
 }
 
-/// An answer, and the stream for the next message if one is open.
-type StreamAnswer = Result<(Option<ReplicationStream>, RaftMessage), Status>;
-
-/// Sends a message on the open stream, or on a new one.
+/// Sends a message on the open stream, or on a new one. Returns the stream for the next message, and the answer.
 ///
 /// # Errors
 /// The status with which the receiving manager refused the message, or the reason why it cannot be reached.
 pub(super) async fn exchange(
     stream: Option<ReplicationStream>,
-    mut client: RaftClient<Channel>,
+    client: RaftClient<Channel>,
     message: RaftMessage,
-) -> StreamAnswer {
+) -> Result<(ReplicationStream, RaftMessage), Status> {
     if let Some(mut stream) = stream
         && let Some(answer) = stream.ask(message.clone()).await
     {
-        return Ok((Some(stream), answer));
+        return Ok((stream, answer));
     }
     // The receiving manager may have restarted. Receiving the same entries twice does no harm.
-    match ReplicationStream::open(client.clone(), message.clone()).await {
-        // The receiving manager runs an older version without streams.
-        Err(status) if status.code() == Code::Unimplemented => {}
-        opened => return opened.map(|(stream, answer)| (Some(stream), answer)),
-    }
-    let answer = client.append_entries(message).await?.into_inner();
-    Ok((None, answer))
+    ReplicationStream::open(client, message).await
 }

@@ -80,28 +80,12 @@ impl RaftService {
 }
 
 impl RaftReceiver {
-    fn own_id(&self) -> u64 {
-        self.raft.metrics().borrow_watched().id
-    }
-
-    /// Decodes an addressed message, or a plain message as the first versions send it, without the receiver's id.
-    fn read<T>(
-        &self,
-        addressed: Result<Addressed<T>, serde_json::Error>,
-        bare: impl FnOnce() -> Result<T, serde_json::Error>,
-    ) -> Result<Addressed<T>, serde_json::Error> {
-        addressed.or_else(|error| {
-            let to = self.own_id();
-            bare().map(|message| Addressed { to, message }).map_err(|_| error)
-        })
-    }
-
     /// Returns the content. Refuses messages for another manager, and all messages after Raft has stopped.
     fn accept<T>(&self, addressed: Addressed<T>) -> Result<T, Status> {
         if !is_running(&self.raft) {
             return Err(Status::unavailable("Raft has stopped on this manager"));
         }
-        let own = self.own_id();
+        let own = self.raft.metrics().borrow_watched().id;
         if addressed.to == own {
             return Ok(addressed.message);
         }
@@ -126,9 +110,7 @@ impl RaftReceiver {
         message: &RaftMessage,
         peer: &PeerIdentity,
     ) -> Result<RaftMessage, Status> {
-        let payload = &message.payload;
-        let addressed =
-            self.read(document::decode_whole(payload), || document::decode_whole(payload));
+        let addressed = document::decode_whole(&message.payload);
         let rpc: AppendEntriesRequest<TypeConfig> =
             self.accept(addressed.map_err(|error| self.refuse_newer(&error))?)?;
         self.admit_member(rpc.vote.leader_id.node_id, peer)?;
@@ -206,14 +188,6 @@ pub(crate) fn certified_manager<T>(
 impl raft_server::Raft for RaftService {
     type ReplicateStream = BoxStream<'static, Result<RaftMessage, Status>>;
 
-    async fn append_entries(
-        &self,
-        request: Request<RaftMessage>,
-    ) -> Result<Response<RaftMessage>, Status> {
-        let peer = certified_manager(&self.0.tls, &request)?;
-        self.0.append(request.get_ref(), &peer).await.map(Response::new)
-    }
-
     async fn replicate(
         &self,
         request: Request<Streaming<RaftMessage>>,
@@ -231,10 +205,7 @@ impl raft_server::Raft for RaftService {
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
         let receiver = &self.0;
         let peer = certified_manager(&receiver.tls, &request)?;
-        let payload = &request.get_ref().payload;
-        let message = receiver.read(serde_json::from_slice(payload), || {
-            serde_json::from_slice(payload).map(VoteMessage::Vote)
-        });
+        let message = serde_json::from_slice(&request.get_ref().payload);
         let invalid = |error: serde_json::Error| Status::invalid_argument(error.to_string());
         match receiver.accept(message.map_err(invalid)?)? {
             VoteMessage::PreVote { own, last } => {
@@ -271,9 +242,7 @@ impl raft_server::Raft for RaftService {
     ) -> Result<Response<RaftMessage>, Status> {
         let receiver = &self.0;
         let peer = certified_manager(&receiver.tls, &request)?;
-        let (to, message) = snapshot_pieces::unpack(&request.into_inner().payload)?;
-        let to = to.unwrap_or_else(|| receiver.own_id());
-        let rpc = receiver.accept(Addressed { to, message })?;
+        let rpc = receiver.accept(snapshot_pieces::unpack(&request.into_inner().payload)?)?;
         receiver.admit_member(rpc.vote.leader_id.node_id, &peer)?;
         receiver.contact.note_leader();
         match receiver.snapshots.take(&receiver.raft, rpc).await {

@@ -28,7 +28,7 @@ pub enum SnapshotError {
     Stopped,
 }
 
-/// Metadata of a snapshot on disk and on the wire. Earlier releases expect an id, which openraft leaves empty.
+/// Metadata of a snapshot on disk and on the wire. Both forms have an id, which openraft leaves empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NamedMeta {
     last_log_id: Option<LogId>,

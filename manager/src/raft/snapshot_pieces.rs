@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 use tonic::Status;
 
-use super::messages::{Answer, PeerError, PieceError, PiecePosition};
+use super::messages::{Addressed, Answer, PeerError, PieceError, PiecePosition};
 use super::snapshot::{NamedMeta, SnapshotError, SnapshotFile, StoredSnapshot};
 use super::threads::spawn_blocking;
 use super::types::{Raft, TypeConfig, Vote};
@@ -35,9 +35,8 @@ pub(super) struct Piece {
 /// Header of a snapshot piece. On the wire: `length of the header (4, LE) | header | bytes`.
 #[derive(Serialize, Deserialize)]
 struct PieceHeader {
-    /// Receiver's Raft id; the first versions do not send the id.
-    #[serde(default)]
-    to: Option<u64>,
+    /// Receiver's Raft id.
+    to: u64,
     vote: Vote,
     meta: NamedMeta,
     offset: u64,
@@ -47,8 +46,7 @@ struct PieceHeader {
 /// Encodes a piece for the manager `to`.
 pub(super) fn pack(to: u64, piece: &Piece) -> Vec<u8> {
     let Piece { vote, ref meta, offset, ref data, done } = *piece;
-    let head =
-        document::encode(&PieceHeader { to: Some(to), vote, meta: meta.clone(), offset, done });
+    let head = document::encode(&PieceHeader { to, vote, meta: meta.clone(), offset, done });
     let length = u32::try_from(head.len()).expect("a membership has far less than 4 GiB");
     let mut packed = Vec::with_capacity(4 + head.len() + data.len());
     packed.extend(length.to_le_bytes());
@@ -57,22 +55,22 @@ pub(super) fn pack(to: u64, piece: &Piece) -> Vec<u8> {
     packed
 }
 
-/// Decodes a piece; returns the receiver's Raft id, if present, and the piece.
-pub(super) fn unpack(payload: &[u8]) -> Result<(Option<u64>, Piece), Status> {
+/// Decodes a piece, with the Raft id of its receiver.
+pub(super) fn unpack(payload: &[u8]) -> Result<Addressed<Piece>, Status> {
     let short = || Status::invalid_argument("the snapshot piece is truncated");
     let (length, rest) = payload.split_first_chunk::<4>().ok_or_else(short)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_| short())?;
     let (head, data) = rest.split_at_checked(length).ok_or_else(short)?;
     let PieceHeader { to, vote, meta, offset, done } = document::decode("payload", head)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    Ok((to, Piece { vote, meta, offset, done, data: data.to_vec() }))
+    Ok(Addressed { to, message: Piece { vote, meta, offset, done, data: data.to_vec() } })
 }
 
 /// Joined pieces of a snapshot.
 #[derive(Default)]
 struct SnapshotPieces {
-    /// Leader's vote and metadata of the snapshot. The last entry alone does not identify the bytes: releases encode
-    /// the same tables differently.
+    /// Leader's vote and metadata of the snapshot. The last entry alone does not identify the bytes: two managers may
+    /// encode the same tables differently.
     source: Option<(Vote, NamedMeta)>,
     bytes: Vec<u8>,
 }
@@ -219,13 +217,8 @@ mod tests {
             done: true,
         };
         let packed = pack(2, &rpc);
-        assert_eq!(unpack(&packed).unwrap(), (Some(2), rpc.clone()));
-        let head = document::encode(&serde_json::json!({
-            "vote": rpc.vote, "meta": rpc.meta, "offset": 7, "done": true,
-        }));
-        let length = u32::try_from(head.len()).unwrap().to_le_bytes();
-        let first_versions = [&length[..], &head, &rpc.data].concat();
-        assert_eq!(unpack(&first_versions).unwrap(), (None, rpc.clone()));
+        let Addressed { to, message } = unpack(&packed).unwrap();
+        assert_eq!((to, &message), (2, &rpc));
         for length in 0..packed.len() - rpc.data.len() {
             assert!(unpack(&packed[..length]).is_err());
         }

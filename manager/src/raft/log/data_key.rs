@@ -1,10 +1,11 @@
 //! Data key of a manager: 32 random bytes in `raft/dek`, in base64, readable by root only; sealed while autolock is on.
 //!
-//! The format of this file also guards the other files of `raft/`, because a manager reads it first. Versions without
-//! autolock store 32 raw bytes and refuse base64. A file layout that this version must not touch adds its number after
-//! the key and a space, which this version and earlier ones refuse.
+//! A file of exactly 32 bytes holds the key without base64.
+//!
+//! The format of this file also guards the other files of `raft/`, because a manager reads it first. A file layout that
+//! this version must not touch adds its number after the key and a space, which this version refuses.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
@@ -86,18 +87,6 @@ pub fn relock(state_dir: &Path, old: &Autolock, new: &Autolock) -> Result<(), Da
         .map_err(|source| DataKeyError::Io { path, source })
 }
 
-/// Replaces a data key of 32 raw bytes by base64. Versions without autolock then refuse the Raft files, whose journal
-/// they would ignore.
-///
-/// # Errors
-/// `DataKeyError`; the file is unchanged.
-pub(super) fn shut_out_older(directory: &Path) -> Result<(), DataKeyError> {
-    let path = directory.join("dek");
-    let is_plain = fs::metadata(&path).is_ok_and(|file| file.len() == KEY_BYTES as u64);
-    let Some(text) = read(&path)?.filter(|_| is_plain) else { return Ok(()) };
-    write_file(&path, text.as_bytes()).map_err(|source| DataKeyError::Io { path, source })
-}
-
 fn open(path: &Path, content: &str, lock: &Autolock) -> Result<Zeroizing<String>, DataKeyError> {
     lock.read(content).map_err(|source| DataKeyError::Locked { path: path.to_owned(), source })
 }
@@ -135,6 +124,7 @@ pub(in crate::raft) fn write_file(path: &Path, content: &[u8]) -> io::Result<()>
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -173,18 +163,12 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_plain_bytes_is_read_and_becomes_text() {
+    fn a_key_of_plain_bytes_is_read() {
         let directory = tempfile::tempdir().unwrap();
         let (key, lock) = ([0xf7; KEY_BYTES], Autolock::default());
         let path = directory.path().join("dek");
         write_file(&path, &key).unwrap();
         assert_eq!(*load(directory.path(), true, &lock).unwrap(), key);
-        assert_eq!(fs::read(&path).unwrap(), key, "an older version can still read it");
-        for _ in 0..2 {
-            shut_out_older(directory.path()).unwrap();
-            assert_eq!(fs::read(&path).unwrap(), STANDARD.encode(key).into_bytes());
-            assert_eq!(*load(directory.path(), true, &lock).unwrap(), key);
-        }
     }
 
     #[test]

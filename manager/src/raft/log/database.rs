@@ -35,7 +35,7 @@ pub enum LogError {
     Undecodable { kind: RecordKind, index: u64, source: serde_json::Error },
     #[error("the log entry at index {index} is missing")]
     Gap { index: u64 },
-    /// Raft never writes such a sequence: between two versions with a journal, a version without one has used the log.
+    /// Raft never writes such a sequence: the database was written without regard to its journal.
     #[error("the log entry at index {index} does not follow the previous entry")]
     Contradiction { index: u64 },
     #[error(transparent)]

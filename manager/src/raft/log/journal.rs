@@ -105,7 +105,7 @@ pub(super) fn replay(
     let journal = fs::read(path).map_err(unusable(path))?;
     let (mut writes, mut at) = (Vec::new(), 0);
     while let Some((group, end)) = record(&journal, at, sealer, generation) {
-        // The first journals had no commit mark.
+        // A stored record may consist of entries only, without a commit mark.
         let decoded = decode(&group).or_else(|| decode_entries(&group));
         writes.extend(decoded.ok_or(damaged(at))?);
         at = end.next_multiple_of(BLOCK_BYTES);

@@ -1,7 +1,7 @@
 //! Tests of the journal after a crash: recovered entries, and damage that stops the start.
 
 use std::fs::{self, OpenOptions};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
@@ -122,7 +122,7 @@ async fn a_log_without_its_journal_is_refused() {
     assert!(error.to_string().contains("files are unusable"), "{error:?}");
 }
 
-/// Writes entries like a version without a journal.
+/// Writes entries straight into the database.
 fn write_beside_the_journal(directory: &Path, term: u64, indexes: impl Iterator<Item = u64>) {
     tamper(directory, |table| {
         for index in indexes {
@@ -160,18 +160,4 @@ async fn falling_terms_are_refused() {
     write_beside_the_journal(directory.path(), 4, [3].into_iter());
     let error = open(directory.path()).err().expect("a term falls");
     assert!(matches!(error, LogError::Contradiction { index: 4 }), "{error:?}");
-}
-
-#[tokio::test]
-async fn a_key_of_an_earlier_version_shuts_it_out_once_there_is_a_journal() {
-    let directory = tempfile::tempdir().unwrap();
-    let key = directory.path().join("dek");
-    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&key).unwrap();
-    file.write_all_at(&[7; 32], 0).unwrap();
-    fs::write(directory.path().join("log.redb"), "not a log").unwrap();
-    open(directory.path()).err().expect("this is no log");
-    assert_eq!(fs::metadata(&key).unwrap().len(), 32, "that version can still start");
-    fs::remove_file(directory.path().join("log.redb")).unwrap();
-    let _log = open(directory.path()).unwrap();
-    assert_eq!(fs::metadata(&key).unwrap().len(), 44);
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::data_key::shut_out_older;
 use super::database::{LogContents, LogDatabase, LogError, LogWrite};
 use super::journal::{LogJournal, replay};
 use super::record::Sealer;
@@ -41,9 +40,6 @@ impl JournaledDisk {
             LogDatabase::check(&mut contents, &writes)?;
             writes.push(LogWrite::Journal(None));
             database.write(&writes)?;
-        }
-        if let Some(directory) = path.parent() {
-            shut_out_older(directory)?;
         }
         let generation = new_generation();
         let journal = LogJournal::create(&journal_path, sealer, generation)?;
