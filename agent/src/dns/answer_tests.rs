@@ -561,6 +561,9 @@ fn a_malformed_query_gets_an_error_or_no_answer() {
     let tail = [&web[..], b"x"].concat();
     let cut_opt = [&web[..], &opt[..6]].concat();
     let named_opt = [&web[..], b"\x01a", opt].concat();
+    let address = b"\xc0\x0c\0\x01\0\x01\0\0\0\0\0\x04\x0a\0\0\x01";
+    let with_records =
+        |count: u16| raw(0, [1, 0, 0, count], &[&web[..], &address.repeat(count.into())].concat());
     let cases: &[(&str, Vec<u8>, &str)] = &[
         ("nothing", vec![], "drop"),
         ("half a header", vec![0; 11], "drop"),
@@ -570,6 +573,8 @@ fn a_malformed_query_gets_an_error_or_no_answer() {
         ("two questions", raw(0, [2, 0, 0, 0], &web.repeat(2)), "FormErr"),
         ("65,535 questions", raw(0, [65_535, 0, 0, 0], web), "FormErr"),
         ("65,535 records", raw(0, [1, 65_535, 65_535, 65_535], web), "FormErr"),
+        ("nine records", with_records(9), "FormErr"),
+        ("eight records", with_records(8), "NoError 10.0.2.2"),
         ("a pointer to itself", raw(0, [1, 0, 0, 0], b"\xc0\x0c\0\x01\0\x01"), "FormErr"),
         ("a pointer forward", raw(0, [1, 0, 0, 0], b"\xc0\x20\0\x01\0\x01"), "FormErr"),
         ("a label of 64", raw(0, [1, 0, 0, 0], &long_label), "FormErr"),

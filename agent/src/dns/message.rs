@@ -1,10 +1,12 @@
 //! Pure: reads DNS queries and writes replies.
 //!
-//! Written by hand because every query of every task passes here: only the reply is allocated.
+//! hickory parses the queries. Replies are written by hand: for ten addresses, hickory needs 3 to 4 µs longer, where a
+//! whole query takes about 6 µs. It also compresses only 120 names, so far fewer addresses would fit into a TCP reply.
 
 use std::net::Ipv4Addr;
 
-use super::name::NAME_MAX;
+use hickory_proto::op::{Header, HeaderCounts, Message, MessageType, Metadata, OpCode};
+use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
 
 /// Bytes of a message header.
 pub const HEADER: usize = 12;
@@ -17,6 +19,9 @@ pub const UDP_MAX: u16 = 1_232;
 pub const TCP_MAX: usize = 65_535;
 /// Bytes of an OPT record without options.
 pub const OPT: usize = 11;
+/// Most records in a query. Clients send at most an SOA, an OPT and a signature. Thousands of compressed names would
+/// take long to parse.
+const QUERY_RECORDS_MAX: u32 = 8;
 /// Seconds a client may cache an answer. A backend that stops is withdrawn within half a second, so
 /// this is the longest that a client uses an old address; with a shorter time, clients would ask
 /// before each call.
@@ -74,12 +79,11 @@ pub struct Edns {
 /// Well-formed query with a single question.
 #[derive(Clone, Debug)]
 pub struct Query {
-    header: [u8; HEADER],
-    /// Name as sent, with the root label; the reply repeats it because clients compare the case.
-    asked: [u8; NAME_MAX + 1],
+    metadata: Metadata,
+    /// Name as sent; the reply repeats it because clients compare the case.
+    asked: Vec<u8>,
     /// Name in lower case.
-    lower: [u8; NAME_MAX + 1],
-    length: usize,
+    lower: Vec<u8>,
     pub kind: u16,
     pub class: u16,
     pub edns: Option<Edns>,
@@ -102,43 +106,73 @@ impl Query {
     /// # Errors
     /// The message is not a query with exactly one question.
     pub fn read(message: &[u8], transport: Transport) -> Result<Self, QueryError> {
-        let header: [u8; HEADER] = *message.first_chunk().ok_or(QueryError::Silent)?;
-        if header[2] & RESPONSE != 0 {
+        let Header { metadata, counts } =
+            Header::from_bytes(message).map_err(|_| QueryError::Silent)?;
+        if metadata.message_type == MessageType::Response {
             return Err(QueryError::Silent);
         }
-        if header[2] & 0x78 != 0 {
+        if metadata.op_code != OpCode::Query {
             return Err(QueryError::Code(Rcode::NotImplemented));
         }
-        read_sections(message, header, transport).ok_or(QueryError::Code(Rcode::Malformed))
+        Self::parse(message, counts, transport).ok_or(QueryError::Code(Rcode::Malformed))
+    }
+
+    fn parse(message: &[u8], counts: HeaderCounts, transport: Transport) -> Option<Self> {
+        let records = [counts.answers, counts.authorities, counts.additionals].map(u32::from);
+        if counts.queries != 1 || records.iter().sum::<u32>() > QUERY_RECORDS_MAX {
+            return None;
+        }
+        let mut decoder = BinDecoder::new(message);
+        let parsed = Message::read(&mut decoder).ok().filter(|_| decoder.is_empty())?;
+        let question = parsed.queries.first()?;
+        let mut asked = Vec::with_capacity(question.name.len());
+        for label in question.name.iter() {
+            asked.push(u8::try_from(label.len()).ok()?);
+            asked.extend_from_slice(label);
+        }
+        let edns = parsed.edns.as_ref().map(|edns| Edns {
+            udp_size: edns.max_payload(),
+            version: edns.version(),
+            dnssec_ok: edns.flags().dnssec_ok,
+        });
+        Some(Self {
+            metadata: parsed.metadata,
+            lower: asked.to_ascii_lowercase(),
+            asked,
+            kind: question.query_type.into(),
+            class: question.query_class.into(),
+            edns,
+            transport,
+        })
     }
 
     pub fn id(&self) -> u16 {
-        u16::from_be_bytes([self.header[0], self.header[1]])
+        self.metadata.id
     }
 
     /// True if the client asks for recursion (`RD`).
     pub fn recursion_desired(&self) -> bool {
-        self.header[2] & RECURSION_DESIRED != 0
+        self.metadata.recursion_desired
     }
 
     /// True if the client accepts data whose signatures are not checked (`CD`).
     pub fn checking_disabled(&self) -> bool {
-        self.header[3] & CHECKING_DISABLED != 0
+        self.metadata.checking_disabled
     }
 
     /// True if the client wants to know whether the upstream has checked signatures (`AD`).
     pub fn authentic_data(&self) -> bool {
-        self.header[3] & AUTHENTIC_DATA != 0
+        self.metadata.authentic_data
     }
 
     /// Returns the name in lower case, without the root label.
     pub fn name(&self) -> &[u8] {
-        &self.lower[..self.length - 1]
+        &self.lower
     }
 
     /// Returns the name as sent, without the root label.
     pub fn asked(&self) -> &[u8] {
-        &self.asked[..self.length - 1]
+        &self.asked
     }
 
     /// Returns the longest reply that the client accepts, in bytes.
@@ -148,102 +182,6 @@ impl Query {
             (Transport::Udp, None) => UDP_PLAIN,
             (Transport::Udp, Some(edns)) => usize::from(edns.udp_size.min(UDP_MAX)).max(UDP_PLAIN),
         }
-    }
-}
-
-/// Bytes of a message that are still unread.
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
-
-impl<'a> Reader<'a> {
-    pub(super) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(count)?;
-        self.0 = rest;
-        Some(taken)
-    }
-
-    pub(super) fn u16(&mut self) -> Option<u16> {
-        Some(u16::from_be_bytes(*self.take(2)?.first_chunk()?))
-    }
-
-    /// Reads the name of the question, root label included. Compression pointers are malformed
-    /// here: no earlier name exists to point to.
-    fn whole_name(&mut self) -> Option<&'a [u8]> {
-        let start = self.0;
-        let mut length = 1;
-        loop {
-            match *self.take(1)?.first()? {
-                0 => return start.get(..length),
-                label @ 1..=63 => {
-                    self.take(usize::from(label))?;
-                    length += 1 + usize::from(label);
-                    if length > NAME_MAX + 1 {
-                        return None;
-                    }
-                }
-                _ => return None,
-            }
-        }
-    }
-
-    /// Skips the name of a record; returns whether the name is the root.
-    pub(super) fn pass_name(&mut self) -> Option<bool> {
-        let mut root = true;
-        loop {
-            match *self.take(1)?.first()? {
-                0 => return Some(root),
-                label @ 1..=63 => self.take(usize::from(label))?,
-                0xc0..=0xff => {
-                    self.take(1)?;
-                    return Some(false);
-                }
-                _ => return None,
-            };
-            root = false;
-        }
-    }
-}
-
-fn read_sections(message: &[u8], header: [u8; HEADER], transport: Transport) -> Option<Query> {
-    let mut reader = Reader(&message[4..]);
-    let [questions, answers, authorities, additional] =
-        [reader.u16()?, reader.u16()?, reader.u16()?, reader.u16()?];
-    if questions != 1 {
-        return None;
-    }
-    let name = reader.whole_name()?;
-    let (kind, class) = (reader.u16()?, reader.u16()?);
-    for _ in 0..u32::from(answers) + u32::from(authorities) {
-        if read_record(&mut reader)?.is_some() {
-            return None;
-        }
-    }
-    let mut edns = None;
-    for _ in 0..additional {
-        if let Some(found) = read_record(&mut reader)?
-            && edns.replace(found).is_some()
-        {
-            return None;
-        }
-    }
-    let mut asked = [0; NAME_MAX + 1];
-    asked[..name.len()].copy_from_slice(name);
-    let lower = asked.map(|byte| byte.to_ascii_lowercase());
-    let whole = reader.0.is_empty();
-    let query = Query { header, asked, lower, length: name.len(), kind, class, edns, transport };
-    whole.then_some(query)
-}
-
-/// Skips a record; returns the EDNS options if the record is an OPT.
-fn read_record(reader: &mut Reader<'_>) -> Option<Option<Edns>> {
-    let root = reader.pass_name()?;
-    let (kind, class) = (reader.u16()?, reader.u16()?);
-    let [_, version, flags, _] = *reader.take(4)?.first_chunk()?;
-    let length = reader.u16()?;
-    reader.take(usize::from(length))?;
-    let edns = Edns { udp_size: class, version, dnssec_ok: flags & 0x80 != 0 };
-    match (kind == OPT_TYPE, root) {
-        (true, false) => None,
-        (is_opt, _) => Some(is_opt.then_some(edns)),
     }
 }
 
@@ -270,9 +208,11 @@ impl<'a> Reply<'a> {
     /// Starts a reply with the header and the question.
     pub fn begin(query: &'a Query, code: Rcode, out: &'a mut Vec<u8>) -> Self {
         out.clear();
-        out.extend_from_slice(&query.header[..4]);
-        out.extend_from_slice(&[0, 1, 0, 0, 0, 0, 0, 0]);
-        out.extend_from_slice(&query.asked[..query.length]);
+        out.extend_from_slice(&query.id().to_be_bytes());
+        // `finish` writes the flags and the numbers of records.
+        out.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
+        out.extend_from_slice(&query.asked);
+        out.push(0);
         out.extend_from_slice(&query.kind.to_be_bytes());
         out.extend_from_slice(&query.class.to_be_bytes());
         let room = query.limit() - if query.edns.is_some() { OPT } else { 0 };
@@ -313,7 +253,7 @@ impl<'a> Reply<'a> {
     /// section 3), if the record fits. An existing name is its own zone; for an unknown name, the
     /// parent name is the zone.
     fn add_authority(&mut self) -> bool {
-        let first_label = self.query.asked[0];
+        let first_label = self.out[HEADER];
         let is_unknown = matches!(self.code, Rcode::NoSuchName);
         let passed = if is_unknown && first_label > 0 { first_label + 1 } else { 0 };
         let seconds = &TTL.to_be_bytes();
@@ -329,10 +269,12 @@ impl<'a> Reply<'a> {
             && !self.truncated;
         let authorities = u16::from(is_negative && self.add_authority());
         let truncated = if self.truncated { TRUNCATED } else { 0 };
+        let recursion = if self.query.recursion_desired() { RECURSION_DESIRED } else { 0 };
+        let checking = if self.query.checking_disabled() { CHECKING_DISABLED } else { 0 };
         // The reply is authoritative and says that recursion is available: without an address,
         // clients might otherwise ask their next server.
-        self.out[2] = 0x84 | truncated | (self.query.header[2] & RECURSION_DESIRED);
-        self.out[3] = 0x80 | (self.query.header[3] & CHECKING_DISABLED) | (self.code as u8 & 0x0f);
+        self.out[2] = 0x84 | truncated | recursion;
+        self.out[3] = 0x80 | checking | (self.code as u8 & 0x0f);
         self.out[6..8].copy_from_slice(&self.answers.to_be_bytes());
         self.out[8..10].copy_from_slice(&authorities.to_be_bytes());
         self.out[10..12].copy_from_slice(&self.additional.to_be_bytes());

@@ -10,9 +10,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Instant;
 
 use super::question::Content;
-use crate::dns::message::{
-    A, AAAA, HEADER, OPT_TYPE, Query, RESPONSE, Rcode, Reader, SRV, TRUNCATED,
-};
+use crate::dns::message::{A, AAAA, HEADER, OPT_TYPE, Query, RESPONSE, Rcode, SRV, TRUNCATED};
 use crate::dns::name::{self, NAME_MAX};
 
 /// Bytes of a record's TTL and data length, which precede its data.
@@ -59,6 +57,31 @@ pub(super) struct Record {
     start: usize,
     /// Position of the data, which ends the record.
     pub(super) data: Range<usize>,
+}
+
+/// Bytes of a message that are still unread.
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..count)
+    }
+
+    fn u16(&mut self) -> Option<u16> {
+        Some(u16::from_be_bytes(*self.take(2)?.first_chunk()?))
+    }
+
+    /// Skips the name of a record.
+    fn pass_name(&mut self) -> Option<()> {
+        loop {
+            match *self.take(1)?.first()? {
+                0 => return Some(()),
+                label @ 1..=63 => self.take(usize::from(label))?,
+                0xc0..=0xff => return self.take(1).map(drop),
+                _ => return None,
+            };
+        }
+    }
 }
 
 impl Section {
