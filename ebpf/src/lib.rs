@@ -41,7 +41,6 @@ pub mod probe;
 pub mod process;
 pub mod program;
 pub mod refusal;
-pub mod run_time;
 mod shared_memory;
 pub mod shares;
 pub mod sizes;

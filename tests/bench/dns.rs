@@ -1,5 +1,6 @@
 //! Names of services: the node's resolver with ten thousand names beside dnsmasq and unbound with as
-//! many, and beside Docker's resolver at 127.0.0.11, which knows one.
+//! many, and beside Docker's resolver at 127.0.0.11, which knows one. A second table compares it with
+//! the resolver of the last release.
 //!
 //! A server has one CPU, the client the other. What a query costs is the CPU time of the server's
 //! process; how many a second is what that one CPU gives.
@@ -10,14 +11,17 @@ use std::time::Duration;
 
 use swarmnet_tests::harness::lab::{Lab, wait_for};
 use swarmnet_tests::harness::place::Place;
+use swarmnet_tests::harness::probe::Probe;
 
 use crate::figures::Samples;
 use crate::machine::cpus;
 use crate::overlay::tasks;
+use crate::own_lab::{OwnLab, PREVIOUS, versions};
 use crate::report::{Row, Unit};
-use crate::vip::more_services;
 
 const NAMES: usize = 10_000;
+/// Names of the services without tasks. The two services of the path have names too.
+const FURTHER_NAMES: usize = NAMES - 2;
 const ROUNDS: usize = 7;
 /// Length of one measurement: CPU times are counted in hundredths of a second.
 const LENGTH: Duration = Duration::from_secs(2);
@@ -44,22 +48,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let ours = ours(lab);
     let peers = Peers::start(lab);
     let mut servers = [ours, peers.dnsmasq(), peers.unbound(), peers.docker()];
-    for server in &servers {
-        pin(lab, server.pid, "0");
-    }
-    for round in 0..=ROUNDS {
-        for step in 0..servers.len() {
-            let at = (round + step) % servers.len();
-            let (rate, cpu) = servers[at].measure();
-            if round > 0 {
-                servers[at].rates.push(rate);
-                servers[at].cpu_us.push(cpu);
-            }
-        }
-    }
-    for server in &servers {
-        pin(lab, server.pid, &format!("0-{}", cpus() - 1));
-    }
+    measure_in_turns(&mut servers);
     let [ours, peers @ ..] = &servers;
     let mut rows: Vec<Row> = peers.iter().flat_map(|peer| ours.rows(peer)).collect();
     rows[0].conditions.extend([
@@ -72,12 +61,50 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     rows
 }
 
+pub(crate) fn compare_versions() -> Vec<Row> {
+    let [program, previous] = versions();
+    let lab = OwnLab::swarm_of("bench-dns", &program);
+    let previous_lab = OwnLab::swarm_of("bench-previous", &previous);
+    let mut servers = [ours(&lab), Server { name: PREVIOUS, ..ours(&previous_lab) }];
+    measure_in_turns(&mut servers);
+    let [ours, peer] = &servers;
+    ours.rows(peer).into()
+}
+
+/// Asks the servers in turns, another one first in every round. The first round warms up and is not counted.
+fn measure_in_turns(servers: &mut [Server<'_>]) {
+    servers.iter().for_each(|server| server.pin("0"));
+    for round in 0..=ROUNDS {
+        for step in 0..servers.len() {
+            let at = (round + step) % servers.len();
+            let (rate, cpu) = servers[at].measure();
+            if round > 0 {
+                servers[at].rates.push(rate);
+                servers[at].cpu_us.push(cpu);
+            }
+        }
+    }
+    servers.iter().for_each(|server| server.pin(&format!("0-{}", cpus() - 1)));
+}
+
 fn ours(lab: &Lab) -> Server<'_> {
     let client = tasks(lab).client;
-    more_services(lab);
-    let pid = process(lab, "swarmnet");
-    // The two services of the path have names too.
-    Server::new("swarmnet", client, "169.254.77.53:53", pid, ("bench-vip-", NAMES - 2))
+    create_further_names(lab);
+    let names = ("bench-vip-", FURTHER_NAMES);
+    Server::new("swarmnet", client, "169.254.77.53:53", lab.daemon_pid(HOST), names)
+}
+
+/// Creates services without tasks; each has a VIP on the client's network.
+fn create_further_names(lab: &Lab) {
+    let network = lab.docker("network inspect bench --format {{.Id}}");
+    let count = FURTHER_NAMES.to_string();
+    let mut probe = Probe::start(lab, "master", &["create", &count, network.trim()]);
+    probe.go();
+    assert_eq!(probe.finding().0, count);
+    wait_for("all VIPs on the client's node", || {
+        let services = lab.on(HOST, &["swarmnet", "debug", "lb", "-o", "json"]).stdout;
+        services.matches("bench-vip-").count() >= FURTHER_NAMES
+    });
 }
 
 impl<'a> Server<'a> {
@@ -90,6 +117,12 @@ impl<'a> Server<'a> {
     ) -> Self {
         let (rates, cpu_us) = (Samples::new(), Samples::new());
         Self { name, client, target: target.to_owned(), pid, names, rates, cpu_us }
+    }
+
+    /// Moves all threads of the server to these CPUs.
+    fn pin(&self, cpus: &str) {
+        let pid = self.pid.to_string();
+        self.client.lab.ok(HOST, &["taskset", "--all-tasks", "--cpu-list", "--pid", cpus, &pid]);
     }
 
     /// Returns answers per second, and microseconds of the server's CPU per answer.
@@ -203,7 +236,7 @@ impl<'a> Peers<'a> {
 
     fn docker(&self) -> Server<'a> {
         let client = Place::container(self.lab, HOST, "bench-named");
-        let pid = process(self.lab, "dockerd");
+        let pid = self.lab.engine_pid(HOST);
         Server::new("Docker 127.0.0.11", client, "127.0.0.11:53", pid, ("bench-named", 0))
     }
 
@@ -233,29 +266,6 @@ impl Drop for Peers<'_> {
             self.engine(words);
         }
     }
-}
-
-/// Returns the process of that name in the host's network namespace.
-fn process(lab: &Lab, name: &str) -> u32 {
-    let netns = lab.sh(HOST, "readlink /proc/self/ns/net").stdout;
-    let mut found = None;
-    wait_for(&format!("the process {name} on {HOST}"), || {
-        let all = fs::read_dir("/proc").unwrap().flatten();
-        let pids = all.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        found = pids.into_iter().find(|pid| {
-            let comm = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-            let own = fs::read_link(format!("/proc/{pid}/ns/net")).unwrap_or_default();
-            comm.trim() == name && own.to_string_lossy() == netns.trim()
-        });
-        found.is_some()
-    });
-    found.expect("it was found")
-}
-
-/// Moves all threads of a process to these CPUs.
-fn pin(lab: &Lab, pid: u32, cpus: &str) {
-    let ran = lab.sh(HOST, &format!("taskset --all-tasks --cpu-list --pid {cpus} {pid}"));
-    assert!(ran.ok(), "process {pid} on CPU {cpus}: {}", ran.text());
 }
 
 /// Returns the CPU time a process has used: of its user and system ticks.

@@ -1,5 +1,5 @@
-//! Instructions for a request and for a connection, against Docker Swarm with IPVS and IPsec; and the memory
-//! of an idle node with 4 GiB. Both swarms run on Debian's kernel in one emulated machine.
+//! Instructions for a request and for a connection, against Docker Swarm with IPVS and IPsec.
+//! Both swarms run on Debian's kernel in one emulated machine.
 //!
 //! QEMU advances that machine's clock by one nanosecond for each instruction, so the time of a turn without
 //! its idle time is a count. It includes client, server and the lab's switch, and leaves out caches, the
@@ -13,15 +13,13 @@ use swarmnet_tests::harness::lab::{Lab, address, wait_for};
 use swarmnet_tests::harness::place::Place;
 
 use crate::figures::Samples;
-use crate::idle::{self, ROUND, maps_mib, memory_mib};
 use crate::path::{PORT, Path, Round, TakeTurn};
 use crate::report::{Row, Unit};
 use crate::sockets::Load;
 
-/// The words by which this program starts itself in the machine.
+/// The word by which this program starts itself in the machine.
 pub(crate) const GUEST: &str = "emulated-guest";
-pub(crate) const IDLE_GUEST: &str = "emulated-idle-guest";
-const RUN_ON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kernels/run-on.sh");
+const RUN_ON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../kernels/run-on.sh");
 /// The published counts of instructions are for this processor.
 const PROCESSOR: &str = "max";
 /// Beginning of the guest's lines with a sample: name, then our value, then the peer's.
@@ -35,10 +33,6 @@ const NODES: [&str; 2] = ["node01", "node02"];
 
 pub(crate) fn measure() -> Vec<Row> {
     run_machine(GUEST, PROCESSOR)
-}
-
-pub(crate) fn measure_memory() -> Vec<Row> {
-    run_machine(IDLE_GUEST, PROCESSOR)
 }
 
 /// Starts this program with a word in the machine, on a processor of QEMU; returns the rows of its samples.
@@ -56,8 +50,7 @@ pub(crate) fn run_machine(guest: &str, processor: &str) -> Vec<Row> {
             println!("    {line}");
             continue;
         };
-        let unit = if name.contains("memory") { Unit::Mebibytes } else { Unit::Instructions };
-        let new = || Row::new(name.to_owned(), unit, Samples::new(), Samples::new());
+        let new = || Row::new(name.to_owned(), Unit::Instructions, Samples::new(), Samples::new());
         let row = rows.entry(name.to_owned()).or_insert_with(new);
         for (samples, value) in [&mut row.ours, &mut row.peer].into_iter().zip(values.split('\t')) {
             samples.push(value.parse().unwrap());
@@ -67,21 +60,6 @@ pub(crate) fn run_machine(guest: &str, processor: &str) -> Vec<Row> {
     rows.into_values()
         .map(|row| if row.name.ends_with("itself") { row.into_control() } else { row })
         .collect()
-}
-
-pub(crate) fn idle_guest() -> ExitCode {
-    let lab = Lab::start("small", &["--swarm", "--hosts", &NODES.join(",")]);
-    for _ in 0..idle::ROUNDS {
-        std::thread::sleep(ROUND);
-        for (role, host) in ["manager", "worker"].into_iter().zip(NODES) {
-            let pid = lab.daemon_pid(host);
-            println!(
-                "{SAMPLE}memory of a {role}'s daemon and maps\t{}",
-                memory_mib(pid) + maps_mib(pid)
-            );
-        }
-    }
-    ExitCode::SUCCESS
 }
 
 pub(crate) fn guest() -> ExitCode {

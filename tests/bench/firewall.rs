@@ -3,16 +3,13 @@
 use swarmnet_tests::harness::lab::{Lab, address, wait_for};
 use swarmnet_tests::harness::place::Place;
 
-use crate::mesh::{WRK, in_turns, pin_task};
 use crate::path::{PORT, Path, compare};
 use crate::published::through_mesh;
-use crate::report::{Row, Unit};
+use crate::report::Row;
 use crate::sockets::Load;
 
 /// Published port of the task on the node with the rule.
 const NEAR_PORT: u16 = 7002;
-/// Rounds of `wrk`, whose rate varies by a fifth from one second to the next.
-const HTTP_ROUNDS: usize = 31;
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let [remote, local] = through_mesh(lab);
@@ -32,20 +29,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let server = Place::container(lab, "master", "near");
     let near = Path { name: "local task by the firewall", server, port: NEAR_PORT, ..far.clone() };
     let paths = [far, near, remote.itself(), remote, local];
-    let mut rows = compare(&paths, &[(0, 3), (1, 4), (3, 2)], &[Load::Requests, Load::Connections]);
-    rows.extend(http_requests(lab));
+    let rows = compare(&paths, &[(0, 3), (1, 4), (3, 2)], &[Load::Requests, Load::Connections]);
     rule("-D");
     rows
-}
-
-fn http_requests(lab: &Lab) -> [Row; 2] {
-    pin_task(lab);
-    let targets = ["master:8080", "node01:8080", "node01:8080"];
-    let [filtered, fast, again] = in_turns(lab, targets, "", HTTP_ROUNDS);
-    let row = |name, ours| {
-        Row::new(format!("HTTP requests, {name}"), Unit::PerSecond, ours, fast.clone())
-    };
-    let mut ours = row("remote task by the firewall / remote task", filtered);
-    ours.conditions.push(format!("{WRK}; wrk and the task each have a CPU of their own"));
-    [ours, row("remote task / itself", again).into_control()]
 }

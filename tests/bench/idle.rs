@@ -1,6 +1,5 @@
 //! CPU and memory of idle nodes in a swarm of three. A node of ours is the daemon, its BPF maps and the
-//! engine beside it; a node of Docker Swarm is its engine. Further swarms compare this version's daemon with
-//! that of the last release.
+//! engine beside it; a node of Docker Swarm is its engine.
 //!
 //! CPU is what the threads of a process have run, by the scheduler's nanoseconds, and what programs
 //! have used that it has started and waited for; memory is without file pages. An engine's
@@ -14,19 +13,15 @@ use std::time::Duration;
 use swarmnet_tests::harness::lab::{HOSTS, Lab, SLEEPER};
 
 use crate::figures::Samples;
-use crate::own_lab::{OwnLab, PREVIOUS, versions};
 use crate::peers::DockerSwarm;
 use crate::report::{Row, Unit};
 
 const MANAGER: &str = "master";
 const WORKER: &str = "node01";
-pub(crate) const ROUNDS: usize = 3;
-/// Swarms of each version. A daemon keeps its memory from round to round, but the next daemon needs a tenth
-/// more or less.
-const SWARMS: usize = 6;
+const ROUNDS: usize = 3;
 const CONTAINERS: usize = 100;
 /// As long as the pause between two readings of all maps.
-pub(crate) const ROUND: Duration = Duration::from_secs(60);
+const ROUND: Duration = Duration::from_secs(60);
 /// What forming the swarms has begun is done by then.
 const SETTLE: Duration = Duration::from_secs(20);
 
@@ -78,20 +73,6 @@ fn rows(pairs: &[Pair]) -> Vec<Row> {
     cpu.chain(memory).collect()
 }
 
-/// Compares the daemons of both versions, with one sample for each swarm.
-pub(crate) fn against_last_release() -> Vec<Row> {
-    let programs = versions();
-    let start = |at: usize| OwnLab::swarm_of(&format!("bench-idle{at}"), &programs[at % 2], &[]);
-    let labs: [OwnLab; 2 * SWARMS] = from_fn(start);
-    let pids: [u32; 4 * SWARMS] = from_fn(|at| labs[at / 2].daemon_pid([MANAGER, WORKER][at % 2]));
-    let processes = watch(pids, ROUNDS);
-    let kind = |first| Process::medians(processes.iter().skip(first).step_by(4));
-    rows(&[
-        (format!("manager, that of {PREVIOUS}"), kind(0), kind(2)),
-        (format!("agent, that of {PREVIOUS}"), kind(1), kind(3)),
-    ])
-}
-
 fn watch<const N: usize>(pids: [u32; N], rounds: usize) -> [Process; N] {
     let mut processes = pids.map(|_| Process::default());
     std::thread::sleep(SETTLE);
@@ -112,14 +93,6 @@ fn row(what: &str, name: &str, unit: Unit, ours: &Samples, peer: &Samples) -> Ro
 }
 
 impl Process {
-    /// Returns the median round of each process as the rounds of one.
-    fn medians<'a>(processes: impl Iterator<Item = &'a Self> + Clone) -> Self {
-        Self {
-            cpu_percent: processes.clone().map(|one| one.cpu_percent.median()).collect(),
-            memory_mib: processes.map(|one| one.memory_mib.median()).collect(),
-        }
-    }
-
     /// Returns the sum of two processes, round by round.
     fn plus(&self, other: &Self) -> Self {
         let sum =
@@ -157,7 +130,7 @@ fn started_ns(pid: u32) -> u64 {
     [13, 14].map(|at: usize| fields[at].parse::<u64>().unwrap() * TICK_NS).iter().sum()
 }
 
-pub(crate) fn memory_mib(pid: u32) -> f64 {
+fn memory_mib(pid: u32) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix("Anonymous:")).unwrap();
     let kib: u32 = line.trim().trim_end_matches(" kB").parse().unwrap();
@@ -165,7 +138,7 @@ pub(crate) fn memory_mib(pid: u32) -> f64 {
 }
 
 /// Returns the kernel's memory for the BPF maps that a process has open.
-pub(crate) fn maps_mib(pid: u32) -> f64 {
+fn maps_mib(pid: u32) -> f64 {
     let map = |file: std::io::Result<fs::DirEntry>| {
         let text = fs::read_to_string(file.ok()?.path()).ok()?;
         let field = |key| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);

@@ -1,4 +1,4 @@
-//! The machine that measures: what it is, how busy it is, what a round costs it.
+//! The machine that measures: what it is, and how busy it is.
 
 use std::fs;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -26,12 +26,9 @@ pub(crate) fn describe(lab: Option<&Lab>) -> String {
     format!("{cpus} × {model}, {gib} GiB, Linux {kernel}{}", engine.unwrap_or_default())
 }
 
-/// Returns the versions of the clock and of the load generator.
-pub(crate) fn tools(lab: Option<&Lab>) -> String {
-    let clock = read("/sys/devices/system/clocksource/clocksource0/current_clocksource");
-    let wrk = lab.map(|lab| lab.sh("client", "wrk -v 2>&1 | head -1").stdout).unwrap_or_default();
-    let wrk = wrk.split(" Copyright").next().filter(|name| !name.is_empty()).unwrap_or("no wrk");
-    format!("clock {}, {}", clock.trim(), wrk.trim())
+/// Returns the kernel's clock source.
+pub(crate) fn clock() -> String {
+    read("/sys/devices/system/clocksource/clocksource0/current_clocksource").trim().to_owned()
 }
 
 pub(crate) fn today() -> String {
@@ -85,19 +82,6 @@ fn busy_us() -> u64 {
     let idle = [3, 4];
     let busy = ticks.iter().take(7).enumerate().filter(|(at, _)| !idle.contains(at));
     busy.map(|(_, ticks)| ticks * TICK_US).sum()
-}
-
-/// Returns the CPU time that a process has used, with its threads that have ended.
-pub(crate) fn cpu_time(pid: u32) -> Duration {
-    let stat = read(&format!("/proc/{pid}/stat"));
-    // utime and stime are the fields 14 and 15; the first two end with the name.
-    let ticks = stat.rsplit(')').next().unwrap().split_whitespace().skip(11).take(2);
-    Duration::from_micros(ticks.map(|ticks| ticks.parse::<u64>().unwrap() * TICK_US).sum())
-}
-
-/// Returns the memory that programs could still have.
-pub(crate) fn memory_available_mb() -> u64 {
-    meminfo_mb("MemAvailable:")
 }
 
 fn meminfo_mb(key: &str) -> u64 {

@@ -17,7 +17,7 @@ use crate::report::{Row, Unit};
 
 /// The first round warms up and is not counted.
 const ROUNDS: usize = 7;
-pub(crate) const MANY: usize = 30;
+const MANY: usize = 30;
 const PUBLISHED: &str = "--publish 8082:80 ";
 const ON_OVERLAY: &str = "--network bench-overlay ";
 /// How many tasks, and with which options.
@@ -79,7 +79,7 @@ fn row(name: String, ours: &Samples, peer: &Samples, conditions: Vec<String>) ->
 }
 
 /// Creates a service at a manager's socket, waits for its tasks, and removes it.
-pub(crate) fn service_start(lab: &Lab, socket: &str, (count, options): (usize, &str)) -> Duration {
+fn service_start(lab: &Lab, socket: &str, (count, options): (usize, &str)) -> Duration {
     let host = format!("unix://{socket}");
     let docker = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();

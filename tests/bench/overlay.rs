@@ -1,5 +1,5 @@
 //! Task to task on two nodes, against a bridge with VXLAN made by hand, against an overlay of
-//! Docker's own swarm mode, and against the bare underlay; and by IPv6 against IPv4.
+//! Docker's own swarm mode, and against the bare underlay.
 
 use swarmnet_tests::harness::lab::Lab;
 use swarmnet_tests::harness::place::Place;
@@ -25,25 +25,6 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         "underlay: from host to host, no overlay".to_owned(),
     ]);
     rows
-}
-
-pub(crate) fn ipv6(lab: &Lab) -> Vec<Row> {
-    let direct = Path { name: "IPv4", ..tasks(lab) };
-    let (address, vip) = (direct.address.to_string(), lab.vip("right"));
-    let paths = [
-        direct.to("IPv6", &twin(&address)),
-        direct.clone(),
-        direct.to("IPv6 VIP", &twin(&vip)),
-        direct.to("IPv4 VIP", &vip),
-        direct.itself(),
-    ];
-    compare(&paths, &[(0, 1), (2, 3), (1, 4)], &Load::ALL)
-}
-
-/// Returns the IPv6 address with the host part of an IPv4 address of the network `bench`.
-pub(crate) fn twin(address: &str) -> String {
-    let host_part = address.parse::<std::net::Ipv4Addr>().unwrap().to_bits() & 0xffff;
-    format!("{PREFIX6}{host_part:x}")
 }
 
 /// Makes two services of one task each on a dual-stack overlay; the path goes from task to task by IPv4.

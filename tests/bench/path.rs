@@ -59,16 +59,16 @@ impl<'a> Path<'a> {
         Self { name: "itself", ..self.clone() }
     }
 
-    fn serve(&self, cpu: &str, port: u16) -> Probe {
-        let mut server = self.server.probe_on(cpu, &["serve", &port.to_string()]);
+    fn serve(&self) -> Probe {
+        let mut server = self.server.probe_on(CPU, &["serve", &PORT.to_string()]);
         server.go();
         assert_eq!(server.line(), "serving", "{}: the server begins", self.name);
         server
     }
 
-    fn start_client(&self, cpu: &str, load: Load) -> Probe {
+    fn start_client(&self, load: Load) -> Probe {
         let target = SocketAddr::new(self.address, self.port).to_string();
-        let mut client = self.client.probe_on(cpu, &["load", load.word(), &target]);
+        let mut client = self.client.probe_on(CPU, &["load", load.word(), &target]);
         client.go();
         client
     }
@@ -84,17 +84,12 @@ pub(crate) struct Round {
 impl Round {
     /// Starts a client for each path, and a server in each namespace that needs one.
     pub(crate) fn start(paths: &[Path<'_>], load: Load) -> Self {
-        Self::start_on(CPU, PORT, paths, load)
-    }
-
-    /// Starts them on a CPU, with the servers at `port`.
-    pub(crate) fn start_on(cpu: &str, port: u16, paths: &[Path<'_>], load: Load) -> Self {
         let mut servers = BTreeMap::new();
         for path in paths {
             let Place { lab, host, netns } = &path.server;
-            servers.entry((lab.name(), host, netns)).or_insert_with(|| path.serve(cpu, port));
+            servers.entry((lab.name(), host, netns)).or_insert_with(|| path.serve());
         }
-        let clients = paths.iter().map(|path| path.start_client(cpu, load)).collect();
+        let clients = paths.iter().map(|path| path.start_client(load)).collect();
         Self { load, servers: servers.into_values().collect(), clients }
     }
 
@@ -110,15 +105,7 @@ impl Round {
 
     /// Loads one path for a turn.
     pub(crate) fn turn(&mut self, path: usize) -> Turn {
-        self.begin_turn(path);
-        self.end_turn(path)
-    }
-
-    pub(crate) fn begin_turn(&mut self, path: usize) {
         self.clients[path].go();
-    }
-
-    pub(crate) fn end_turn(&mut self, path: usize) -> Turn {
         Turn::read(&self.clients[path].line())
     }
 
@@ -200,12 +187,4 @@ pub(crate) fn compare_turns(
         }
     }
     rows
-}
-
-/// Compares requests and new connections of the first of three paths with the others; the second path
-/// is the control. The names of the rows end in `condition`.
-pub(crate) fn compare_first(paths: &[Path<'_>; 3], condition: &str) -> Vec<Row> {
-    let paths = [&paths[..], &[paths[1].itself()]].concat();
-    let rows = compare(&paths, &[(0, 1), (0, 2), (1, 3)], &[Load::Requests, Load::Connections]);
-    rows.into_iter().map(|row| Row { name: format!("{}, {condition}", row.name), ..row }).collect()
 }

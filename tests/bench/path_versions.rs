@@ -1,8 +1,6 @@
-//! Rates on an overlay network, at a VIP, through the routing mesh and within a host, against those of the
-//! last release.
+//! Rates on an overlay network, at a VIP and through the routing mesh, against those of the last release.
 
 use swarmnet_tests::harness::lab::Lab;
-use swarmnet_tests::harness::place::Place;
 
 use crate::own_lab::{OwnLab, PREVIOUS, versions};
 use crate::path::{Path, compare};
@@ -10,35 +8,24 @@ use crate::report::Row;
 use crate::sockets::Load;
 use crate::{overlay, published};
 
-/// Prepares a lab, and returns the paths to measure in it.
-type Paths = fn(&Lab) -> Vec<Path<'_>>;
-
-pub(crate) fn measure() -> Vec<Row> {
-    measure_in_both_orders(paths)
-}
-
-pub(crate) fn measure_loopback() -> Vec<Row> {
-    measure_in_both_orders(loopback_paths)
-}
-
 /// With the same program in both labs, the lab that starts first is up to 1 % slower. So each version is
 /// first in half of the rounds.
-fn measure_in_both_orders(paths: Paths) -> Vec<Row> {
-    let mut rows = measure_in_new_labs(paths, true);
-    for (row, second) in rows.iter_mut().zip(measure_in_new_labs(paths, false)) {
+pub(crate) fn measure() -> Vec<Row> {
+    let mut rows = measure_in_new_labs(true);
+    for (row, second) in rows.iter_mut().zip(measure_in_new_labs(false)) {
         row.ours = row.ours.all().iter().chain(second.ours.all()).copied().collect();
         row.peer = row.peer.all().iter().chain(second.peer.all()).copied().collect();
     }
     rows
 }
 
-fn measure_in_new_labs(paths: Paths, ours_starts_first: bool) -> Vec<Row> {
+fn measure_in_new_labs(ours_starts_first: bool) -> Vec<Row> {
     let mut programs = versions();
     if !ours_starts_first {
         programs.reverse();
     }
-    let first_lab = OwnLab::swarm_of("bench-paths", &programs[0], &[]);
-    let second_lab = OwnLab::swarm_of("bench-paths-2", &programs[1], &[]);
+    let first_lab = OwnLab::swarm_of("bench-paths", &programs[0]);
+    let second_lab = OwnLab::swarm_of("bench-paths-2", &programs[1]);
     let (our_lab, previous_lab) =
         if ours_starts_first { (first_lab, second_lab) } else { (second_lab, first_lab) };
     let ours = paths(&our_lab);
@@ -56,16 +43,4 @@ fn paths(lab: &Lab) -> Vec<Path<'_>> {
     let vip = tasks.to("VIP", &lab.vip("right"));
     let [remote, local] = published::through_mesh(lab);
     vec![tasks, vip, remote, local]
-}
-
-fn loopback_paths(lab: &Lab) -> Vec<Path<'_>> {
-    let [_, local] = published::through_mesh(lab);
-    let host = Place::host(lab, "node02");
-    let own = Path::new("between processes", host.clone(), host.clone(), "127.0.0.1");
-    let to_task = Path { client: host, ..local };
-    vec![
-        own,
-        to_task.to("to a task at 127.0.0.1", "127.0.0.1"),
-        to_task.to("to a task at ::1", "::1"),
-    ]
 }

@@ -95,10 +95,3 @@ impl Drop for DockerSwarm {
         self.lab.stop();
     }
 }
-
-/// Runs an nftables script at one end of a path.
-pub(crate) fn run_nft(end: &Place<'_>, script: &str) {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), script).unwrap();
-    end.sh(&format!("nft -f {}", file.path().display()));
-}

@@ -21,7 +21,7 @@ const RECEIVE: f64 = 10.0 * MEGABIT;
 const LABELS: &str =
     "--label swarmnet.bandwidth.send=20mbit --label swarmnet.bandwidth.receive=1.25MB/s";
 const SECONDS: u32 = 2;
-/// Shares of a limit that a short stream gets on a busy machine. The benchmark has the exact figures.
+/// Shares of a limit that a short stream gets on a busy machine.
 const SHARE_MIN: f64 = 0.8;
 const SHARE_MAX: f64 = 1.02;
 const SMALL_REQUEST_MAX: Duration = Duration::from_millis(50);

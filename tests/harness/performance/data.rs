@@ -130,7 +130,7 @@ mod tests {
     fn only_the_measured_table_is_replaced() {
         let tables = [("start", 1.0), ("dns", 2.0), ("start", 3.0)];
         let data = tables.into_iter().fold(String::new(), |data, (table, value)| {
-            replace(&data, Run { table, ..RUN }, &[row(Unit::Count, &[value, 0.125], &[])])
+            replace(&data, Run { table, ..RUN }, &[row(Unit::PerSecond, &[value, 0.125], &[])])
         });
         let records = parse(&data).unwrap();
         let read: Vec<_> = records.iter().map(|it| (it.run.table, it.row.ours.all())).collect();

@@ -44,14 +44,8 @@ fn table(section: &Section, rows: &[(&str, &Row)]) -> String {
     };
     let head = line("measurement", &["swarmnet", section.peer.unwrap_or_default(), "ratio"]);
     let body =
-        rows.iter().map(|(label, row)| line(label, &cells(row).each_ref().map(String::as_str)));
+        rows.iter().map(|(label, row)| line(label, &row.cells().each_ref().map(String::as_str)));
     [head, line("---", &["---"; 3])].into_iter().chain(body).collect()
-}
-
-/// Returns the cells of a row. A policy only adds work, so its comparison with no policy is never called better.
-fn cells(row: &Row) -> [String; 3] {
-    let is_cost = row.name.contains("policy / no policy");
-    row.cells().map(|cell| if is_cost { cell.replace(", better", "") } else { cell })
 }
 
 /// Returns a table of the machines, each with the tables that it has measured.

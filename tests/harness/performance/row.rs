@@ -13,28 +13,21 @@ const TOLERANCE: f64 = 0.1;
 pub enum Unit {
     Milliseconds,
     Microseconds,
-    Nanoseconds,
-    Count,
     Instructions,
     PerSecond,
     GigabitPerSecond,
     /// Percent of one CPU.
     Percent,
-    /// Percent of a whole, of which more is better.
-    Share,
     Mebibytes,
 }
 
-const SYMBOLS: [(Unit, &str); 10] = [
+const SYMBOLS: [(Unit, &str); 7] = [
     (Unit::Milliseconds, "ms"),
     (Unit::Microseconds, "µs"),
-    (Unit::Nanoseconds, "ns"),
-    (Unit::Count, ""),
     (Unit::Instructions, "instructions"),
     (Unit::PerSecond, "/s"),
     (Unit::GigabitPerSecond, "Gbit/s"),
     (Unit::Percent, "% CPU"),
-    (Unit::Share, "%"),
     (Unit::Mebibytes, "MiB"),
 ];
 
@@ -48,7 +41,7 @@ impl Unit {
     }
 
     pub(super) fn higher_is_better(self) -> bool {
-        matches!(self, Self::PerSecond | Self::GigabitPerSecond | Self::Share)
+        matches!(self, Self::PerSecond | Self::GigabitPerSecond)
     }
 
     /// Returns a value with this unit, for readers.

@@ -31,7 +31,7 @@ pub(super) const SUMMARY: Section = Section { name: "summary", peer: Some("Docke
 ]};
 
 #[rustfmt::skip]
-pub(super) const OTHERS: [Section; 8] = [
+pub(super) const OTHERS: [Section; 6] = [
     Section { name: "instructions", peer: Some("Docker Swarm"), rows: &[
         ("request on an overlay network", "emulated", "requests, overlay"),
         ("request on an encrypted network", "emulated", "requests, encrypted overlay"),
@@ -42,18 +42,10 @@ pub(super) const OTHERS: [Section; 8] = [
     Section { name: "network", peer: Some("peer"), rows: &[
         ("p99 latency on an overlay network / Docker Swarm", "overlay", "p99 latency, swarmnet / Docker overlay"),
         ("requests on an overlay network / between the hosts", "overlay", "requests, swarmnet / underlay"),
-        ("requests on an overlay network by IPv6 / by IPv4", "ipv6", "requests, IPv6 / IPv4"),
-        ("requests through the routing mesh to another node / DNAT on both nodes", "published", "requests, remote task / remote DNAT"),
-        ("download through the routing mesh from another node / DNAT on both nodes", "download", "download, remote task / remote DNAT"),
-        ("connections to a published port on two CPUs, with 100,000 open / with none", "open", "connections, 100,000 open / none"),
-        ("the same / DNAT with 100,000 open", "open", "connections, 100,000 open / DNAT with as many"),
         ("requests between the hosts / hosts without swarmnet", "host", "requests, hosts with swarmnet / without"),
         ("the same with a container on `docker0` and a firewall rule", "host", "requests, with a firewall rule, too / without"),
         ("requests to a published port through the firewall / on the fast path", "firewall", "requests, remote task by the firewall / remote task"),
-        ("connections to a VIP among 10,000 services / to the task's address", "vip", "connections, VIP / direct, 10,000 services"),
-        ("connections with 10,000 policy rules / without a policy", "policy", "connections, policy / no policy, 10,000 rules"),
-        ("requests to a published port with 200,000 bans / without bans", "bans", "requests, local task with bans / local task"),
-        ("load of these bans / an interval set of nftables", "bans", "load of 200,000 prefixes / nftables"),
+        ("time until new TCP connections avoid a dead node", "lost", "dead node, until no client is sent there"),
         ("DNS queries / unbound", "dns", "queries per core, swarmnet / unbound"),
     ]},
     Section { name: "nics", peer: Some("peer"), rows: &[
@@ -80,42 +72,16 @@ pub(super) const OTHERS: [Section; 8] = [
         ("upload through the routing mesh, direct routing", "nics-emulated", "bulk, direct mesh / Docker mesh"),
         ("download through the routing mesh, direct routing", "nics-emulated", "download, direct mesh / Docker mesh"),
     ]},
-    Section { name: "bandwidth", peer: None, rows: &[
-        ("lowest share of the limit for TCP", "bandwidth", "lowest share of TCP"),
-        ("highest share of the limit for TCP", "bandwidth", "highest share of TCP"),
-        ("highest share of the limit for UDP", "bandwidth", "highest share of UDP"),
-        ("longest small request at 1 Mbit/s", "bandwidth", "longest small request, 1 Mbit/s"),
-        ("the same at 10 Mbit/s", "bandwidth", "longest small request, 10 Mbit/s"),
-        ("the same at 100 Mbit/s", "bandwidth", "longest small request, 100 Mbit/s"),
-        ("the same at 1,000 Mbit/s", "bandwidth", "longest small request, 1000 Mbit/s"),
-    ]},
-    Section { name: "availability", peer: Some("peer"), rows: &[
-        ("gap when the entry node's daemon crashes / no crash", "restart", "longest gap at a daemon restart, new"),
-        ("time until new TCP connections avoid a dead node", "lost", "dead node, until no client is sent there"),
-        ("gap at a floating address / keepalived's defaults", "floating", "median gap / keepalived, defaults"),
-        ("the same / keepalived with VRRP 3 at 100 ms", "floating", "median gap / keepalived, 100 ms"),
-        ("first copy of a volume of 2 GB / `tar` over plain TCP", "volume", "first copy / tar and socat"),
-        ("downtime of its writer, with 1 % changed / a restart", "volume", "downtime of the writer / restart"),
-        ("downtime of `volume export --stop` for 1 GB / twice a local `tar`, and a restart", "volume-export", "downtime of an export / twice a local tar and a restart"),
-    ]},
     Section { name: "control", peer: Some("peer"), rows: &[
         ("start of 30 tasks without a network / Docker Swarm", "start", "start of 30 tasks / Docker Swarm"),
         ("time until 3 new tasks answer at their port / `docker run`", "start", "3 tasks with a port, until they answer / docker run on an own network"),
         ("start of a chain of three Compose services / `docker compose up`", "compose", "chain of three services / docker compose up"),
         ("`swarmnet status` with 300 services", "status", "status with 300 services"),
-        ("writes by 64 gRPC clients / three members of etcd", "commits", "writes of three managers, 64 clients / etcd"),
-        ("time to load 10,000 services of ten tasks into the kernel / `nft`, with one task each", "program", "program 10,000 services x 10"),
-        ("time to change one of them / `nft`", "program", "one change among 10,000 services"),
-        ("time until 50 nodes know a new endpoint", "fanout", "endpoint change on 50 nodes, median"),
-        ("start of 100,000 tasks on 1,000 simulated nodes", "scale", "created to all running, 100000 tasks on 1000 nodes"),
-        ("time until a restarted manager with 100,000 tasks leads", "recovery", "manager with 100000 tasks, from its start until it leads"),
     ]},
     Section { name: "node", peer: None, rows: &[
-        ("memory of a worker's daemon and maps, on an emulated node with 4 GiB", "small", "memory of a worker's daemon and maps"),
-        ("memory of the BPF maps alone, on this machine", "idle", "idle memory: BPF maps of a worker"),
+        ("memory of a worker's BPF maps", "idle", "idle memory: BPF maps of a worker"),
         ("memory of a worker's daemon, with its maps", "idle", "idle memory: daemon of a worker"),
         ("the same with 100 containers", "idle", "idle memory: daemon with 100 containers"),
         ("memory of a manager's daemon, with its maps", "idle", "idle memory: daemon of a manager"),
-        ("peak memory of a manager that loads 100,000 tasks, without maps", "recovery", "manager with 100000 tasks, memory at most"),
     ]},
 ];
