@@ -1,10 +1,10 @@
 //! Tests that need more than one crate: clusters driven by the docker CLI.
 //!
 //! `cluster/` runs the lab (root and a Docker Engine needed);
-//! `bench/` measures our path and its peer in one run. Both drive the lab through `harness/`.
+//! the package in `bench/` measures swarmnet and its peers. Both drive the lab through `harness/`.
 
 // Cargo.toml lists these crates only to choose their features.
-use {fantoccini as _, object as _, proptest as _, swarmnet_model as _};
+use {object as _, proptest as _, swarmnet_model as _};
 
 pub mod harness {
     pub mod clients;

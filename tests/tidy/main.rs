@@ -58,10 +58,12 @@ const ARROWS: &[(&str, &[&str])] = &[
             "swarmnet-migrate",
         ],
     ),
+    ("swarmnet-bench", &[]),
+    ("swarmnet-browser", &[]),
     ("swarmnet-fuzz", &[]),
     ("swarmnet-lab", &[]),
     ("swarmnet-tidy", &[]),
-    ("swarmnet-tests", &["swarmnet-model"]),
+    ("swarmnet-tests", &["swarmnet-model", "swarmnet-docker-client"]),
 ];
 
 /// What a file that begins with `//! Pure:` may not name outside its tests.
