@@ -7,11 +7,31 @@
 pub struct Level(pub u32);
 
 impl Level {
+    /// Level of the oldest program that a swarm accepts: that of the previous release.
+    pub const MINIMUM: Self = Self(38);
+
+    /// Checks that a node with this level can be in the swarm. An older program would ignore settings, such as a
+    /// network policy.
+    ///
+    /// # Errors
+    /// The level is below [`Self::MINIMUM`].
+    pub fn check(self) -> Result<(), TooOld> {
+        if self >= Self::MINIMUM { Ok(()) } else { Err(TooOld) }
+    }
+
     /// Returns the level of this program.
     pub fn current() -> Self {
         Feature::ALL.iter().map(|feature| feature.row().level).max().unwrap_or_default()
     }
 }
+
+/// Refusal of a node. The node can skip releases, because each release reads all stored data. The reboot removes
+/// what the old program has left in the kernel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "swarmnet on this node is too old for the swarm: install the managers' release on it, and reboot it"
+)]
+pub struct TooOld;
 
 impl Feature {
     /// Returns the advice for a node that lacks the feature.

@@ -223,6 +223,10 @@ fn attachment(
 
 /// Returns the reason why a node cannot take part in a network.
 fn blocker(node: &Node, network: &Network) -> Option<String> {
+    // A node can ask without a session, for a network of its stored view.
+    if let Err(refusal) = node.check_level() {
+        return Some(refusal.to_string());
+    }
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
         let advice = Feature::Ipv6Networks.upgrade_advice("it");
         return Some(format!("swarmnet on this node is too old for IPv6: {advice}"));

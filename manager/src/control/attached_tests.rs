@@ -7,6 +7,7 @@ use crate::world::{START, StillClock, World};
 
 const GIVEN: &str = "node n1
     node n2
+    node old level=37
     network net 10.0.1.0/24 fd00::/64
     network other 10.0.2.0/24
     network closed 10.0.3.0/24
@@ -230,4 +231,12 @@ async fn a_wished_ipv6_address_brings_its_twin_or_is_refused_with_the_reason() {
         let given = asked(&store, "n1", call('a', vec![wish])).await;
         assert!(given.contains(answer), "{address6}: {given}");
     }
+}
+
+#[tokio::test]
+async fn a_node_that_is_too_old_attaches_no_container() {
+    let store = store();
+    let refusal = asked(&store, "old", call('a', vec![wanted("other", None)])).await;
+    assert!(refusal.contains("too old for the swarm"), "{refusal}");
+    assert_eq!(held(&store), "");
 }

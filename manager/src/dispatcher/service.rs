@@ -95,6 +95,7 @@ impl DispatcherService {
         Ok(Response::new(messages))
     }
 
+    /// Stores a description, and refuses a program that is too old.
     async fn describe_node(&self, id: NodeId, bytes: &[u8]) -> Result<(), Status> {
         if bytes.len() > DESCRIPTION_BYTES_MAX {
             return Err(Status::invalid_argument(format!(
@@ -127,11 +128,14 @@ impl DispatcherService {
             description = description.with_engine_facts_of(known);
         }
         description.encryption = tunnel_keys::accepted(&tables, &id, description.encryption);
-        if known.as_ref() == Some(&description) {
-            return Ok(());
+        let level = description.level.unwrap_or_default();
+        if known.as_ref() != Some(&description) {
+            let change =
+                Change::DescribeNode { id: id.clone(), description: Box::new(description) };
+            self.propose(&id, vec![change]).await?;
         }
-        let change = Change::DescribeNode { id: id.clone(), description: Box::new(description) };
-        self.propose(&id, vec![change]).await
+        // After the write, so that `swarmnet status` can name the node and the reason.
+        level.check().map_err(|refusal| Status::failed_precondition(refusal.to_string()))
     }
 
     /// Writes changes that `node` has reported, within the node's share of the log.

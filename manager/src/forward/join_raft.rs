@@ -4,6 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use swarmnet_model::defaults::CONTROL_PORT;
+use swarmnet_model::feature::Level;
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::{Cluster, Node, NodeId, Role};
 use swarmnet_proto::transport::name_leader;
@@ -43,6 +44,7 @@ pub(super) async fn admit(
     id: &NodeId,
     addr: &str,
     lost: u64,
+    level: Option<Level>,
 ) -> Result<u64, Status> {
     for _ in 0..ATTEMPTS {
         let tables = store.snapshot();
@@ -50,6 +52,7 @@ pub(super) async fn admit(
         let (Some(node), Some(cluster)) = (node, &tables.cluster) else {
             return Err(Status::permission_denied(format!("node {id} is not a manager")));
         };
+        check_level(node, level)?;
         let raft_id = match &node.manager {
             Some(manager) if manager.raft_id == lost => cluster.next_raft_id,
             Some(manager) if manager.addr == addr => return Ok(manager.raft_id),
@@ -66,6 +69,16 @@ pub(super) async fn admit(
         }
     }
     Err(Status::unavailable("the node or the cluster is being changed: try again"))
+}
+
+/// Checks the level that a manager has sent, or else that of its description. A refused manager starts its agent,
+/// and asks again.
+fn check_level(node: &Node, sent: Option<Level>) -> Result<(), Status> {
+    let Some(level) = sent.or(node.level()) else {
+        return Err(Status::unavailable("this node has not opened a session yet: try again"));
+    };
+    // Not `permission_denied`: that would stop a present member, whose vote the majority may need.
+    level.check().map_err(|refusal| Status::invalid_argument(refusal.to_string()))
 }
 
 fn admission(cluster: &Cluster, node: &Node, raft_id: u64, addr: &str) -> Vec<Change> {

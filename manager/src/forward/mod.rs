@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use swarmnet_model::feature::Level;
 use swarmnet_model::limits::{CALL_TIMEOUT, RPC_MESSAGE_BYTES_MAX};
 use swarmnet_model::{
     Call, CallError, CallId, Code, Connectivity, NodeId, Reply, Role, SentCall, Version,
@@ -144,7 +145,8 @@ impl Control for ControlService {
         let raft_id = match self.group.leader() {
             Leader::Own => {
                 let lost = request.get_ref().lost_raft_id;
-                join_raft::admit(&self.store, &peer.node_id, &addr, lost).await?
+                let level = request.get_ref().level.map(Level);
+                join_raft::admit(&self.store, &peer.node_id, &addr, lost, level).await?
             }
             Leader::Other(leader) => {
                 return Err(join_raft::redirect(&self.tls.present_address(&leader.addr)));
@@ -274,6 +276,7 @@ pub async fn join_raft(
         let mut request = Request::new(JoinRaftRequest {
             addr: addr.to_owned(),
             lost_raft_id: lost.unwrap_or_default(),
+            level: Some(Level::current().0),
         });
         request.set_timeout(time_limit);
         match client(tls, &manager).join_raft(request).await {

@@ -59,6 +59,9 @@ fn first_step(namesakes: &Namesakes<'_>, node: &Node) -> String {
     if node.status.reason == Some(NodeReason::Left) {
         return "rejoin it to the swarm".to_owned();
     }
+    if let Err(refusal) = node.check_level() {
+        return format!("{refusal}. If that is done, start the node");
+    }
     "start the node and its daemon (systemctl start swarmnet), and allow 2377/tcp to the managers. For details, run \
      `swarmnet status` there"
         .to_owned()
@@ -112,6 +115,7 @@ mod tests {
     use std::time::Duration;
 
     use swarmnet_model::Call;
+    use swarmnet_model::feature::TooOld;
 
     use super::*;
     use crate::control::changes_of;
@@ -200,6 +204,13 @@ mod tests {
         call(&mut world, &Call::RemoveNode { id: NodeId::from_text("old"), force: true });
         assert_eq!(label_findings(&world.tables), before);
         assert_eq!(node(&world, "new").spec.labels, BTreeMap::new());
+    }
+
+    #[test]
+    fn a_refused_node_is_told_how_to_upgrade() {
+        let remedy = |given: &str| down_findings(&World::given(given).tables).remove(0).remedy;
+        assert!(remedy("node n1 down level=37").starts_with(&TooOld.to_string()));
+        assert!(remedy("node n1 down level=38").starts_with("start the node"));
     }
 
     #[test]

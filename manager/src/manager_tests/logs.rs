@@ -1,6 +1,7 @@
 //! Tests of logs through whole managers: a reader on a follower, and a node simulated by the test.
 
 use futures::StreamExt;
+use swarmnet_model::feature::Level;
 use swarmnet_model::{LogCommand, LogOptions, LogSelector, NodeDescription, ServiceId, TaskId};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::v1::logs_client::LogsClient;
@@ -15,8 +16,11 @@ use crate::logs::subscription::LogStream;
 /// Opens a node's session with the manager that leads.
 async fn session(tls: &TlsContext, leader: &Host) -> Streaming<v1::SessionMessage> {
     // A node without an engine would get no tasks.
-    let description =
-        NodeDescription { engine_version: Some("28.0.0".to_owned()), ..NodeDescription::default() };
+    let description = NodeDescription {
+        engine_version: Some("28.0.0".to_owned()),
+        level: Some(Level::current()),
+        ..NodeDescription::default()
+    };
     let request = v1::SessionRequest {
         writers: Vec::new(),
         description: document::encode(&description),

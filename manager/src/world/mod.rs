@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   node n1 [down|unknown] [pause|drain] [manager] [label.K=V] [cpus=N] [memory=MIB] [gpu=2|gpu=a,b] [subnet=10.1.0.1/24] [hook=true]
-//!           [engine.K=V] [volume|empty|left-empty|shared|wrote=data] [device=/dev/x] [no-device=/dev/x] [Volume=nfs] [version=0.1.0] [key=7|key=unable]
+//!           [engine.K=V] [volume|empty|left-empty|shared|wrote=data] [device=/dev/x] [no-device=/dev/x] [Volume=nfs] [version=0.1.0] [level=38] [key=7|key=unable]
 //!   network net 10.0.1.0/24 [removed] [encrypted]
 //!   service web [replicas=N|global|job=TOTAL/CONCURRENT|global-job] [image=I] [net=A,B] [publish=8080:80/udp@host] [config=app] [swarmnet.LABEL=A~B (~ is a space)] [key=value…]
 //!   config app

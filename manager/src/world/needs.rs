@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use swarmnet_model::feature::Level;
 use swarmnet_model::network::encryption::{ENCRYPTION_PORT, NodeEncryption, PublicKey, TunnelKey};
 use swarmnet_model::node::placement::Platform;
 use swarmnet_model::task::container::{Healthcheck, LogDriver, Mount, MountKind};
@@ -43,6 +44,7 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
             "cpus" => description.nano_cpus = value.parse::<i64>().unwrap() * CPU,
             "memory" => description.memory_bytes = value.parse::<i64>().unwrap() * MIB,
             "version" => (description.swarmnet_version, description.level) = (text(), None),
+            "level" => description.level = Some(Level(value.parse().unwrap())),
             "key" => description.encryption = Some(encryption(value)),
             "volume" => description.volumes.local.extend([text()]),
             "empty" => description.volumes.empty.extend([text()]),

@@ -3,12 +3,25 @@
 use crate::cluster::tables::Tables;
 use crate::compat::level_of_version;
 use crate::error::{CallError, Code};
-use crate::feature::{Feature, FeatureRow, Scope};
+use crate::feature::{Feature, FeatureRow, Level, Scope, TooOld};
 use crate::name::short_list;
 use crate::network::encryption::NodeEncryption;
 use crate::node::{Node, NodeState};
 
 impl Node {
+    /// Returns the level of the program that has described the node last; `None` until its first session.
+    pub fn level(&self) -> Option<Level> {
+        Some(self.description.as_ref()?.level.unwrap_or_default())
+    }
+
+    /// Checks the program that has described the node last.
+    ///
+    /// # Errors
+    /// As [`Level::check`].
+    pub fn check_level(&self) -> Result<(), TooOld> {
+        self.level().map_or(Ok(()), Level::check)
+    }
+
     /// False if the node has reported a program without the feature.
     pub fn supports(&self, feature: Feature) -> bool {
         self.description.as_ref().is_none_or(|description| {
