@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use crate::abi;
-use crate::map::{MapId, MapSpec, MapType};
+use crate::map::{MapId, MapSpec};
 use crate::program::Hook;
 use crate::sys;
 
@@ -37,9 +37,14 @@ pub enum PinError {
         /// Error of the kernel.
         source: io::Error,
     },
-    /// A pinned map differs from this program's map of the same name; stop the daemon, then remove
-    /// the directory.
-    #[error("pinned map {path} has {field} {found}, expected {expected}")]
+    /// The attached programs are too old for a takeover.
+    #[error("the programs in {path} are from a swarmnet before 0.5: reboot this host")]
+    TooOld {
+        /// Directory of their pins.
+        path: PathBuf,
+    },
+    /// A pinned map differs from this program's map of the same name.
+    #[error("pinned map {path} has {field} {found}, expected {expected}: reboot this host")]
     Mismatch {
         /// Path of the pin.
         path: PathBuf,
@@ -66,8 +71,10 @@ pub enum PinError {
 const UPLINK: &str = "uplink-";
 /// Subdirectory for the links of socket programs.
 const CGROUP: &str = "cgroup";
+/// Subdirectory for the links of bandwidth limits. Every version that can be taken over creates it.
+const BANDWIDTH: &str = "bandwidth";
 /// Subdirectories of the directory of links.
-const LINK_DIRECTORIES: [&str; 5] = ["veth", CGROUP, "egress", "loopback", "bandwidth"];
+const LINK_DIRECTORIES: [&str; 5] = ["veth", CGROUP, "egress", "loopback", BANDWIDTH];
 
 /// Paths of the pins of one data plane.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -133,11 +140,10 @@ impl Pins {
             Hook::Tunnel => self.links().join(ifname.strip_prefix("swn-").unwrap_or("vx")),
             Hook::HostPair => self.links().join("hostp"),
             Hook::Uplink | Hook::Layer3 => self.links().join(format!("{UPLINK}{ifname}")),
-            // Earlier versions do not know these directories, so a downgrade removes their links.
             Hook::UplinkEgress => self.links().join("egress").join(format!("{UPLINK}{ifname}")),
             Hook::Loopback => self.links().join("loopback").join(ifname),
             Hook::TaskEgress | Hook::AfterSendQueue | Hook::AfterReceiveQueue => {
-                self.links().join("bandwidth").join(ifname)
+                self.links().join(BANDWIDTH).join(ifname)
             }
             Hook::Task | Hook::Gateway | Hook::Resolver => self.links().join("veth").join(ifname),
         }
@@ -184,6 +190,25 @@ impl Pins {
                 PinError::Kernel { call: "listing", path, source }
             }),
         }
+    }
+
+    /// Refuses to take over from a version that is too old: its routes, rules and mounts would stay.
+    ///
+    /// # Errors
+    /// `TooOld` for such a version, `Kernel` if its pins cannot be listed.
+    pub(crate) fn check_others(&self) -> Result<(), PinError> {
+        for other in self.others()? {
+            let links = other.all_links().map_err(|source| PinError::Kernel {
+                call: "listing",
+                path: other.links(),
+                source,
+            })?;
+            // An interrupted takeover may leave a part of the directory, without links.
+            if !links.is_empty() && !other.links().join(BANDWIDTH).is_dir() {
+                return Err(PinError::TooOld { path: other.root });
+            }
+        }
+        Ok(())
     }
 
     /// Returns every pinned link of a device or cgroup.
@@ -237,7 +262,7 @@ impl Pins {
             if !theirs.is_dir() {
                 continue;
             }
-            let shared = FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS).chain(POLICY_MAPS);
+            let shared = FLOW_MAPS.into_iter().chain(FURTHER_FLOW_MAPS).chain(POLICY_MAPS);
             // The holder of a floating address stays the holder.
             let shared = shared.chain([MapId::FloatingMap]);
             // With the same outer map, the earlier programs follow a table that grows before the takeover.
@@ -245,10 +270,7 @@ impl Pins {
                 [Self::map, Self::outer_map, Self::next_map]
                     .map(|pin| (pin(&other, map), pin(self, map)))
             });
-            // The table keeps its former name, too, for a downgrade.
-            let renamed = [MapId::Ct.name(), LRU_CT.name]
-                .map(|name| (other.maps().join(LRU_CT.name), self.maps().join(name)));
-            for (theirs, path) in same.chain(renamed) {
+            for (theirs, path) in same {
                 pin_also(&theirs, &path).map_err(|source| PinError::Kernel {
                     call: "adopting",
                     path,
@@ -257,25 +279,6 @@ impl Pins {
             }
         }
         Ok(())
-    }
-
-    /// Prepares for an adopted [`LRU_CT`], and returns its size, which it must keep. All maps in an outer
-    /// map have the same type, so the outer map that the loader would create does not fit.
-    pub(crate) fn accept_lru_flows(&self) -> Result<Option<u32>, PinError> {
-        let path = self.outer_map(MapId::Ct);
-        let accept = || {
-            if !self.map(MapId::Ct).exists() {
-                return Ok(None);
-            }
-            let flows = sys::obj_get(&self.map(MapId::Ct))?;
-            let info = sys::map_info(flows.as_fd())?;
-            let is_lru = info.kind == LRU_CT.kind as u32;
-            if is_lru && !path.exists() {
-                sys::obj_pin(sys::outer_map_create(flows.as_fd())?.as_fd(), &path)?;
-            }
-            Ok(is_lru.then_some(info.max_entries))
-        };
-        accept().map_err(|source| PinError::Kernel { call: "creating", path, source })
     }
 
     /// Returns the name and the size of each pinned map, outer maps included.
@@ -345,8 +348,7 @@ impl Pins {
 }
 
 fn compare(path: &Path, map: MapId, info: &sys::MapInfo) -> Result<(), PinError> {
-    let spec =
-        if map == MapId::Ct && info.kind == LRU_CT.kind as u32 { LRU_CT } else { map.spec() };
+    let spec = map.spec();
     let pairs = [
         ("type", info.kind, spec.kind as u32),
         ("key size", info.key_size, spec.key_size),
@@ -377,13 +379,8 @@ fn pin_also(map: &Path, pin: &Path) -> io::Result<()> {
 /// nodes, services and backends, which all versions keep until the next boot.
 pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapId::Lflags];
 
-/// Table of established flows as earlier versions make it. The programs work with it, too.
-const LRU_CT: MapSpec =
-    MapSpec { name: "ct", kind: MapType::LruHash, flags: 0, ..MapId::Ct.spec() };
-
-/// Flow maps that earlier versions lack. [`FLOW_LAYOUT_ID`] does not cover them, so that the flows of these
-/// versions are found all the same. A map with another layout needs another name.
-const LATER_FLOW_MAPS: [MapId; 7] = [
+/// Further flow maps, which [`FLOW_LAYOUT_ID`] does not cover. A map with another layout needs another name.
+const FURTHER_FLOW_MAPS: [MapId; 7] = [
     MapId::CtNew,
     MapId::Ipv6Clients,
     MapId::Ipv6ClientsNew,
@@ -393,7 +390,7 @@ const LATER_FLOW_MAPS: [MapId; 7] = [
     MapId::DirectUntil,
 ];
 
-/// Maps of network policy and bans, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
+/// Maps of network policy and bans, shared like [`FURTHER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
 const POLICY_MAPS: [MapId; 14] = [
     MapId::Bans,
     MapId::Unbanned,
@@ -483,15 +480,15 @@ mod tests {
     }
 
     #[test]
-    fn the_flow_tables_of_released_versions_are_found() {
+    fn the_layouts_of_the_flow_maps_match_their_identifier() {
         let mut hash = FnvHash::new();
         hash.add_layouts(|name| FLOW_STRUCTS.contains(&name), |name| FLOW_ENUMS.contains(&name));
         for map in FLOW_MAPS {
-            hash.add_map(if map == MapId::Ct { LRU_CT } else { map.spec() });
+            hash.add_map(map.spec());
         }
         assert_eq!(
             (FLOW_LAYOUT_ID, hash.text().as_str()),
-            ("2124654716e42aa4", "17954554edbf4447"),
+            ("2124654716e42aa4", "5b71e0c30d324419"),
             "After a rename, update the second value. Any other change needs a new FLOW_LAYOUT_ID, \
              and an upgrade then ends open connections."
         );

@@ -261,8 +261,8 @@ impl Dataplane {
     /// half way, the earlier programs keep running.
     ///
     /// # Errors
-    /// `Pins` if `bpffs` is not a bpffs or contains a foreign map; `Load`, `Refused` or `Program`
-    /// if the kernel refuses the object; `Unnamed` if the programs get no names.
+    /// `Pins` if `bpffs` is not a bpffs or has pins that cannot be taken over; `Load`, `Refused`
+    /// or `Program` if the kernel refuses the object; `Unnamed` if the programs get no names.
     pub fn load(options: &Options) -> Result<Self, DataplaneError> {
         Self::load_from(OBJECT, options)
     }
@@ -273,11 +273,11 @@ impl Dataplane {
     /// Same errors as [`Self::load`].
     pub fn load_from(object: &[u8], options: &Options) -> Result<Self, DataplaneError> {
         let pins = Pins::new(&options.bpffs);
+        pins.check_others()?;
         pins.create()?;
         pins.adopt_flows()?;
         let size = |map: MapId| options.sizes.get(&map).copied().unwrap_or(map.spec().max_entries);
         let other_sizes = pins.check(size)?;
-        let lru_size = pins.accept_lru_flows()?;
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
         let mut ebpf = load_object(object, &pins, run_mode, &size)?;
         let programs = load_programs(object, &mut ebpf, |_| true)?;
@@ -285,7 +285,7 @@ impl Dataplane {
             return Err(DataplaneError::Unnamed);
         }
         let tables = Arc::new(KernelMaps::own(&pins, |map| {
-            let limit = lru_size.filter(|_| map == MapId::Ct).unwrap_or_else(|| size(map));
+            let limit = size(map);
             if options.preallocate {
                 TableSize { initial: limit, limit }
             } else {

@@ -6,8 +6,7 @@ use crate::abi::{SHARE_OTHER_HALVES, SHARE_OWNERS, SHARE_TCP_HALVES};
 use crate::map::{Ct, CtShares, MapError, MapId, Maps, PolicyOpen, PolicyShares, TypedMap};
 
 pub(crate) const TCP: u8 = 6;
-/// Part (1/n) of a table that stays free: for the agent's entries, and because the LRU map of an earlier
-/// version evicts while each CPU still keeps free entries.
+/// Part (1/n) of a table that stays free for the agent's entries.
 const SPARE: u32 = 16;
 /// Part (1/n) of a table below whose fill no share is full.
 const CROWDED: u32 = 4;
@@ -40,8 +39,8 @@ impl SharedTable for PolicyOpen {
     }
 }
 
-/// Counts the entries of each share. The programs' counts miss what the agent
-/// and earlier versions add or remove. Before a share is full, this makes room for its further connections.
+/// Counts the entries of each share. The programs' counts miss what the agent adds or removes.
+/// Before a share is full, this makes room for its further connections.
 ///
 /// # Errors
 /// A map could not be read or written.

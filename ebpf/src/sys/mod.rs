@@ -237,21 +237,6 @@ pub(crate) fn map_create(spec: &MapSpec) -> io::Result<OwnedFd> {
     new_fd(MAP_CREATE, &mut attr)
 }
 
-/// Creates the outer map of a table that programs write, for inner maps of the same type as `inner`.
-pub(crate) fn outer_map_create(inner: BorrowedFd<'_>) -> io::Result<OwnedFd> {
-    const ARRAY_OF_MAPS: u32 = 12;
-    const INDEX_BYTES: u32 = 4;
-    let mut attr = CreateAttr {
-        kind: ARRAY_OF_MAPS,
-        key_size: INDEX_BYTES,
-        value_size: INDEX_BYTES,
-        max_entries: crate::abi::OUTER_SMALL + 1,
-        inner_map_fd: inner.as_raw_fd().cast_unsigned(),
-        ..Default::default()
-    };
-    new_fd(MAP_CREATE, &mut attr)
-}
-
 /// Reads one element; the length of `value` must be the kernel's value size (all CPUs for per-CPU
 /// maps).
 pub(crate) fn map_lookup(map: BorrowedFd<'_>, key: &[u8], value: &mut [u8]) -> io::Result<()> {

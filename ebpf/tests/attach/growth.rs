@@ -175,29 +175,6 @@ fn established_connections_survive_the_growth_of_their_table() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn the_lru_table_of_an_earlier_release_stays_in_use() {
-    let lab = serving("gl");
-    let other_sizes = lab.hosts[0].run(|plane| {
-        let load = |bpffs: &str| {
-            Dataplane::load(&Options { bpffs: bpffs.into(), ..Options::default() }).unwrap()
-        };
-        // `ct_new` has the type and the layout of that table.
-        let lru = load("/sys/fs/bpf/other").pins().map(MapId::CtNew);
-        std::fs::rename(lru, pins().map(MapId::Ct)).unwrap();
-        std::fs::remove_file(pins().outer_map(MapId::Ct)).unwrap();
-        let plane = plane.insert(load("/sys/fs/bpf"));
-        // As in a daemon. Loading replaces the programs of tcx links, but not those of clsact filters.
-        plane.take_over().unwrap();
-        plane.other_sizes().to_vec()
-    });
-    assert!(other_sizes.iter().any(|(map, _)| *map == MapId::Ct), "{other_sizes:?}");
-    let _open = Kept::open(&lab, "c", "10.20.20.100:30000");
-    assert!(!lab.hosts[0].maps().entries::<Ct>().unwrap().is_empty());
-    mesh_works(&lab);
-}
-
-#[test]
-#[ignore = "needs root; run by make test"]
 fn the_next_daemon_completes_an_interrupted_growth() {
     const GROWING: [MapId; 2] = [MapId::CtNew, MapId::Backends];
     let lab = serving("gi");

@@ -2,14 +2,20 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::path::PathBuf;
 
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::map::{Ct, MapId};
-use swarmnet_ebpf::program::{AttachMode, Dataplane, Hook, Options};
+use swarmnet_ebpf::pin::{PinError, Pins};
+use swarmnet_ebpf::program::{AttachMode, Dataplane, DataplaneError, Hook, Options};
 
 use crate::lab::{Lab, NODES, TASKS, attach, fill_node, inside};
 use crate::traffic::DEADLINE;
 use crate::{expected, mesh_works, overlay_works, vias, vip_works};
+
+const BPFFS: &str = "/sys/fs/bpf";
+/// Name of the directory with the pins of another version.
+const OTHER_ABI: &str = "0123456789abcdef";
 
 /// A connection that began before the upgrade.
 pub(crate) struct Kept(TcpStream);
@@ -66,7 +72,7 @@ fn leave_behind(lab: &Lab, other: Other) {
             std::fs::rename(&flows, flows.with_file_name("flows-0123456789abcdef")).unwrap();
         }
         let root = pins.root();
-        std::fs::rename(root, root.with_file_name("0123456789abcdef")).unwrap();
+        std::fs::rename(root, root.with_file_name(OTHER_ABI)).unwrap();
     });
 }
 
@@ -191,7 +197,7 @@ fn an_upgrade_to_larger_flow_tables_keeps_the_flows_and_their_table() {
     leave_behind(&lab, Other::Tables);
     let kept = lab.hosts[0].run(|plane| {
         let sizes = [(MapId::Ct, 32_768), (MapId::CtNew, 262_144)].into();
-        let options = Options { bpffs: "/sys/fs/bpf".into(), sizes, ..Options::default() };
+        let options = Options { bpffs: BPFFS.into(), sizes, ..Options::default() };
         let new = Dataplane::load(&options).unwrap();
         let kept = new.other_sizes().to_vec();
         *plane = Some(new);
@@ -206,4 +212,53 @@ fn an_upgrade_to_larger_flow_tables_keeps_the_flows_and_their_table() {
     drop(held);
     assert!(asked.answer().ends_with(" 14before nothing"), "the server speaks first");
     assert_eq!(idle.goes_on(), "10.20.20.50 12before after");
+}
+
+fn other_root() -> PathBuf {
+    Pins::new(BPFFS.as_ref()).root().with_file_name(OTHER_ABI)
+}
+
+/// Returns the reason for which a new daemon of the first host does not load its programs.
+fn refusal(lab: &Lab) -> PinError {
+    lab.hosts[0].run(|_| {
+        match Dataplane::load(&Options { bpffs: BPFFS.into(), ..Options::default() }) {
+            Err(DataplaneError::Pins(error)) => error,
+            other => panic!("{other:?}"),
+        }
+    })
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn programs_that_are_too_old_are_refused_and_keep_running() {
+    let lab = Lab::new("uo", AttachMode::Auto);
+    TASKS.iter().for_each(|task| lab.server(task.name));
+    lab.serve_by(&[1]);
+    leave_behind(&lab, Other::Tables);
+    lab.hosts[0].run(|_| std::fs::remove_dir_all(other_root().join("links/bandwidth")).unwrap());
+    let error = refusal(&lab);
+    assert!(matches!(error, PinError::TooOld { .. }), "{error}");
+    assert_eq!(Kept::open(&lab, "c", "10.20.20.100:30000").goes_on(), "10.20.20.50 12before after");
+
+    // A takeover that was interrupted while it removed the directory.
+    lab.hosts[0].run(|_| std::fs::remove_dir_all(other_root().join("links")).unwrap());
+    lab.hosts[0].load(AttachMode::Auto);
+    assert_eq!(take_over(&lab), (true, 1));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_flow_table_of_another_type_is_refused_and_its_programs_keep_running() {
+    let lab = Lab::new("ut", AttachMode::Auto);
+    TASKS.iter().for_each(|task| lab.server(task.name));
+    lab.serve_by(&[1]);
+    leave_behind(&lab, Other::Tables);
+    lab.hosts[0].run(|_| {
+        let pin = |map: MapId| other_root().join("maps").join(map.name());
+        // Both tables have the same layout, but `ct_new` evicts.
+        std::fs::rename(pin(MapId::CtNew), pin(MapId::Ct)).unwrap();
+    });
+    let error = refusal(&lab);
+    assert!(matches!(error, PinError::Mismatch { field: "type", .. }), "{error}");
+    assert_eq!(Kept::open(&lab, "c", "10.20.20.100:30000").goes_on(), "10.20.20.50 12before after");
 }
