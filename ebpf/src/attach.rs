@@ -123,8 +123,7 @@ impl Dataplane {
 
     /// Returns all attached programs: the pinned links, and the clsact filters of this namespace,
     /// also those of other versions. Links of devices that are gone are unpinned. So are links of
-    /// uplinks that have moved into a container, because they no longer belong to this host. An
-    /// egress program that an earlier version has put at the ingress is removed.
+    /// uplinks that have moved into a container, because they no longer belong to this host.
     ///
     /// # Errors
     /// `Attach` if pins or filters cannot be read.

@@ -73,7 +73,7 @@ impl OtherFilter {
         let header = TcHeader::parse(body).ok()?;
         let kind = kind(body);
         let is_own = kind == "bpf"
-            && ClsactFilter::parse(body, INGRESS).is_some_and(|filter| filter.hook().is_some());
+            && ClsactFilter::parse(body).is_some_and(|filter| filter.hook().is_some());
         let protocol = u16::try_from(header.info & u32::from(u16::MAX)).ok()?;
         (header.handle != TcHandle::UNSPEC && !is_own).then(|| Self {
             kind,
@@ -91,7 +91,6 @@ pub(crate) struct ClsactFilter {
     pub(crate) program_id: u32,
     pub(crate) handle: u32,
     header: TcHeader,
-    side: TcHandle,
 }
 
 impl ClsactFilter {
@@ -116,7 +115,7 @@ impl ClsactFilter {
     }
 
     /// Returns `None` for a filter of another kind.
-    fn parse(body: &[u8], side: TcHandle) -> Option<Self> {
+    fn parse(body: &[u8]) -> Option<Self> {
         let TcMessage { header, attributes, .. } = TcMessage::parse(body).ok()?;
         let mut program = None;
         let mut program_id = None;
@@ -137,7 +136,6 @@ impl ClsactFilter {
             program_id: program_id?,
             handle: header.handle.into(),
             header,
-            side,
         })
     }
 }
@@ -160,19 +158,13 @@ fn attribute(body: &[u8], wanted: u16) -> Option<Vec<u8>> {
     Some(found.value().to_vec())
 }
 
-/// Lists our filters on every device of this namespace. Removes an egress program from the ingress,
-/// where releases before 0.5 put it if the device had the qdisc `ingress`.
+/// Lists our filters on every device of this namespace.
 pub(crate) fn list() -> io::Result<Vec<ClsactFilter>> {
     let mut out = Vec::new();
     // One list of qdiscs costs less than asking each device.
     for qdisc in qdiscs()? {
-        for filter in on_device(qdisc.ifindex)? {
-            match filter.hook() {
-                Some(Hook::UplinkEgress) if filter.side == INGRESS => filter.delete()?,
-                Some(_) => out.push(filter),
-                None => {}
-            }
-        }
+        let filters = on_device(qdisc.ifindex)?.into_iter();
+        out.extend(filters.filter(|filter| filter.hook().is_some()));
     }
     Ok(out)
 }
@@ -208,7 +200,7 @@ fn on_device(ifindex: u32) -> io::Result<Vec<ClsactFilter>> {
 }
 
 fn on_side(ifindex: u32, side: TcHandle) -> io::Result<Vec<ClsactFilter>> {
-    Ok(dump(ifindex, side)?.iter().filter_map(|body| ClsactFilter::parse(body, side)).collect())
+    Ok(dump(ifindex, side)?.iter().filter_map(|body| ClsactFilter::parse(body)).collect())
 }
 
 /// Returns the messages about the filters on one side of a device.

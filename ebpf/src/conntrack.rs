@@ -209,10 +209,7 @@ fn release_silent(
     connection: &PolicyOpenValue,
     now_s: u32,
 ) -> Result<bool, MapError> {
-    // An entry of an earlier version has no timeout until its next segment.
-    let has_expired = |open: &PolicyOpenValue| {
-        open.expires & POLICY_HAS_TIMEOUT != 0 && is_over(open.expires & !POLICY_HAS_TIMEOUT, now_s)
-    };
+    let has_expired = |open: &PolicyOpenValue| is_over(open.expires & !POLICY_HAS_TIMEOUT, now_s);
     if !has_expired(connection) || !maps.get::<PolicyOpen>(key)?.as_ref().is_some_and(has_expired) {
         return Ok(false);
     }

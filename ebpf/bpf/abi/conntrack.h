@@ -32,10 +32,7 @@ enum ct_flag {
 	CT_SAME_HOP = 1024,    /* the routes lead elsewhere: replies go to the hop that the client uses */
 };
 
-/*
- * Further flags of a flow. Earlier versions share the tables, and ignore these flags. So each flag is
- * defined such that a flow of an earlier version works without it.
- */
+/* Further flags of a flow. Unlike `ct_flag`, they are not part of the layout that FLOW_LAYOUT_ID identifies. */
 enum ct_path {
 	CT_NETFILTER = 2048,       /* the flow passes the host's firewall */
 	CT_TARGET_PORT = 4096,     /* conntrack has translated the published port to the target port */

@@ -102,10 +102,7 @@ struct policy_ct_key { /* connection as an endpoint of this node sees it */
 };
 SWN_SIZE(policy_ct_key, 20);
 
-/*
- * Bits that mark the state and the timeout of a TCP connection as valid. Earlier versions share the tables, and
- * write a plain second into the same words.
- */
+/* Bits that mark the state and the timeout of a TCP connection as valid. Other entries have a plain second there. */
 enum policy_mark {
 	POLICY_HAS_STATE = 1 << 15,   /* in `policy_ct.tcp.renewed` */
 	POLICY_HAS_TIMEOUT = 1 << 30, /* in `policy_open.expires` */
@@ -126,7 +123,7 @@ SWN_SIZE(policy_ct, 16);
 
 struct policy_open { /* established connection of an endpoint with a policy */
 	__u32 side;    /* enum flow_side */
-	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE; for TCP, only with POLICY_HAS_TIMEOUT */
+	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE; for TCP, with POLICY_HAS_TIMEOUT */
 	__u32 share;   /* index in `policy_shares` */
 };
 SWN_SIZE(policy_open, 12);

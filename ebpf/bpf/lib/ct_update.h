@@ -100,16 +100,15 @@ CHECKED_ONCE int ct_store(int was_open, int is_open)
 
 /*
  * Copies the state of `flow` to its entry `other`, or creates that entry again if it was evicted. If the flow
- * has opened or closed, both entries move to the right table; it opens only with `may_open`, which a SYN lacks.
- * With `may_take_over`, the flow gets its reverse tuple back from the same connection through another
- * entry node.
+ * has opened or closed, both entries move to the right table. With `may_take_over`, the flow gets its reverse
+ * tuple back from the same connection through another entry node.
  */
-static __always_inline int ct_keep(struct ct_flow *flow, struct ct_val *other, int may_open, int may_take_over)
+static __always_inline int ct_keep(struct ct_flow *flow, struct ct_val *other, int may_take_over)
 {
 	__u32 share = share_of(flow->val.service_index, flow->key.proto);
 	int was_open = !!table_lookup(ct_open, &flow->key);
 	int is_open = was_open ? !ct_is_closed(&flow->val) :
-				 may_open && ct_is_open(flow->val.flags) && charge_share(&ct_shares, share, 2);
+				 ct_is_open(flow->val.flags) && charge_share(&ct_shares, share, 2);
 	struct ct_val *holder;
 
 	if (other) {
@@ -220,8 +219,7 @@ static __always_inline int ct_advance(const struct ct_key *k, struct ct_val *v, 
 	flow->val.flags = v->flags;
 	flow->val.expires = now_s() + ct_timeout(p->proto, ct_state_of(flow->val.flags));
 	v->expires = flow->val.expires;
-	/* A handshake of an earlier version lacks CT_UNCONFIRMED, and the server repeats its SYN+ACK. */
-	ct_keep(flow, other, !(p->tcp & TCP_SYN), may_take_over);
+	ct_keep(flow, other, may_take_over);
 	return is_client6_alias(flow->val.new_client_addr) ? move_clients6() : 0;
 }
 

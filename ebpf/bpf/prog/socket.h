@@ -334,22 +334,14 @@ static __noinline int sock_vip6(struct bpf_sock_addr *ctx)
 	return 1;
 }
 
-/*
- * Restores the IPv6 address that a host process has called; returns 0 if `alias` stands for none. Earlier
- * releases also translated calls of the host's own addresses.
- */
+/* Restores the floating address that `sock_host6` has replaced; returns 0 if `alias` stands for none. */
 static __always_inline int sock_restore6(struct bpf_sock_addr *ctx, __be32 alias)
 {
-	struct addr6 addr = LOOPBACK6, *own = bpf_map_lookup_elem(&local_addrs6, &alias);
 	struct floating *f = is_host_alias(alias) ? bpf_map_lookup_elem(&floating, &alias) : 0;
 
-	if (own)
-		addr = *own;
-	else if (f)
-		addr = f->addr;
-	else if (alias != host_alias(&addr))
+	if (!f)
 		return 0;
-	sock_write6(ctx, &addr);
+	sock_write6(ctx, &f->addr);
 	return 1;
 }
 

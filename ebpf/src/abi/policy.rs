@@ -120,7 +120,7 @@ abi_structs! {
     PolicyOpenValue = "policy_open" {
         /// `FLOW_CALLEE` or `FLOW_CALLER`.
         side: u32,
-        /// Second of the end; for TCP, only with `POLICY_HAS_TIMEOUT`.
+        /// Second of the end; for TCP, with `POLICY_HAS_TIMEOUT`.
         expires: u32,
         /// Index in map `policy_shares`.
         share: u32,

@@ -1,7 +1,5 @@
 //! Filters and qdiscs of other tools on an uplink.
 
-use aya::programs::tc::{NlOptions, TcAttach};
-use aya::programs::{SchedClassifier, TcAttachType};
 use swarmnet_ebpf::foreign::{self, Obstacle};
 use swarmnet_ebpf::program::{AttachMode, Hook};
 
@@ -79,7 +77,7 @@ fn a_shared_block_has_foreign_filters_and_is_an_obstacle_only_for_clsact() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn an_ingress_qdisc_never_keeps_the_egress_program() {
+fn an_ingress_qdisc_never_gets_the_egress_program() {
     let lab = Lab::new("iq", AttachMode::Clsact);
     let host = &lab.hosts[0];
     let nic = add_nic(host, "ingress");
@@ -93,27 +91,4 @@ fn an_ingress_qdisc_never_keeps_the_egress_program() {
         .run(move |plane| plane.as_ref().unwrap().attach(Hook::UplinkEgress, "nic", nic).is_err());
     assert!(is_refused);
     assert_eq!(listing(host), before);
-
-    host.run(|_| attach_as_earlier_releases());
-    assert!(listing(host).contains("sn_to_uplink"));
-    host.run(|plane| plane.as_ref().unwrap().take_over().unwrap());
-    // The kernel labels all filters of this qdisc with the side that the newest one has asked for.
-    assert_eq!(listing(host).replace("filter egress ", "filter "), before);
-}
-
-/// Attaches the egress program to `nic` without looking at its qdisc.
-fn attach_as_earlier_releases() {
-    let directory = "/sys/fs/bpf/earlier";
-    std::fs::create_dir(directory).unwrap();
-    let mut loader = aya::EbpfLoader::new();
-    loader.default_map_pin_directory(directory);
-    let mut object = loader.load(swarmnet_ebpf::program::OBJECT).unwrap();
-    let program = object.program_mut(Hook::UplinkEgress.program()).unwrap();
-    let program: &mut SchedClassifier = program.try_into().unwrap();
-    program.load().unwrap();
-    let options = NlOptions { priority: 2, ..NlOptions::default() };
-    let parent = TcAttachType::Egress.into();
-    let link = program.attach(c"nic", TcAttach::Netlink { parent, options }).unwrap();
-    // Dropping the link would remove the filter.
-    std::mem::forget(program.take_link(link).unwrap());
 }

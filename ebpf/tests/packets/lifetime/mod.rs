@@ -7,7 +7,6 @@ mod segment;
 mod story;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::conntrack::MARGIN_S;
 use swarmnet_ebpf::map::*;
 
 use self::node::{Node, Path};
@@ -112,46 +111,6 @@ fn a_silent_half_closed_connection_continues_unless_its_place_was_needed() {
         node.advance(600);
         node.forward(Server, "A seq=701 ack=102 len=30");
         assert!(node.is_protected(), "{path:?}");
-    }
-}
-
-/// The previous release lacks two flags and the timeouts of policy, and has the client's number in both entries.
-#[test]
-#[ignore = "needs root; run by make test"]
-fn an_idle_connection_of_the_previous_release_keeps_its_place() {
-    for path in all_paths() {
-        let node = connect(path);
-        let as_released = |flow: &mut CtValue| {
-            flow.flags &= !(CT_UNCONFIRMED | CT_UNACKNOWLEDGED);
-            flow.flags |= CT_HAS_ACK;
-            flow.last_ack = 701_u32.to_be();
-        };
-        node.change::<Ct>(as_released);
-        node.change::<CtNew>(as_released);
-        node.change::<PolicyCt>(|known| known.expires = 0);
-        node.change::<PolicyOpen>(|open| open.expires = 1);
-        node.sweep_after(3_600);
-        assert!(node.is_protected(), "{path:?}");
-        node.advance(3_600);
-        node.forward(Client, "A seq=101 ack=701 len=0");
-        node.sweep_after(CT_TCP_ESTABLISHED - SOON);
-        assert!(node.is_protected(), "{path:?}");
-        node.forward(Server, "FA seq=701 ack=101 len=0");
-        assert!(node.is_gone_after(CT_TCP_HALF_CLOSED + MARGIN_S + 1), "{path:?}");
-    }
-}
-
-#[test]
-#[ignore = "needs root; run by make test"]
-fn a_forged_handshake_from_before_an_upgrade_gets_no_place_by_the_repeated_answer() {
-    for path in Path::OF_FLOWS {
-        let node = Node::new(path);
-        node.forward(Client, "S seq=100 len=0");
-        node.forward(Server, "SA seq=700 ack=101 len=0");
-        node.change::<CtNew>(|flow| flow.flags &= !CT_UNCONFIRMED);
-        node.advance(1);
-        node.forward(Server, "SA seq=700 ack=101 len=0");
-        assert_eq!(node.protected_entries(), 0, "{path:?}");
     }
 }
 

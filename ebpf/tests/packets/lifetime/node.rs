@@ -184,7 +184,7 @@ impl Node {
         self.clear::<PolicyOpen>();
     }
 
-    pub(super) fn change<M: TypedMap>(&self, change: impl Fn(&mut M::Value)) {
+    fn change<M: TypedMap>(&self, change: impl Fn(&mut M::Value)) {
         for (key, mut value) in self.world.maps.entries::<M>().unwrap() {
             change(&mut value);
             self.world.maps.set::<M>(&key, &value).unwrap();
