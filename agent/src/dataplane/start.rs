@@ -23,7 +23,6 @@ use crate::dataplane::overlay::{broadcasts, direct};
 use crate::dataplane::policy::lookups::Lookups;
 use crate::dataplane::reconcile::published::Published;
 use crate::dataplane::reconcile::reconciler::{Reconciler, ReconcilerParts};
-use crate::dataplane::sandbox::resolver::renew_route;
 use crate::dataplane::sandbox::{gateway_pool, kill_switch, tracking};
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
@@ -65,7 +64,7 @@ impl DataPlane {
 
         let (applied_tx, applied_rx) = watch::channel(0);
         let names = Arc::new(Table::default());
-        let resolver = resolver_namespace(&config.resolver).await?;
+        let resolver = Arc::new(Namespace::of(&config.resolver).map_err(DataPlaneError::Resolver)?);
         let published = Published::new(led);
         let mtu_rx = published.mtu.subscribe();
         let wired_rx = published.wired.subscribe();
@@ -228,15 +227,4 @@ impl DataPlane {
         let storing = Arc::clone(self.inner.bans.get_or_init(new)).keep_stored();
         tasks.spawn(stop.child_token().run_until_cancelled_owned(storing));
     }
-}
-
-async fn resolver_namespace(sockets: &dns::Sockets) -> Result<Arc<Namespace>, DataPlaneError> {
-    let namespace = Namespace::of(sockets).map_err(DataPlaneError::Resolver)?;
-    if let Err(error) = renew_route(&namespace).await {
-        tracing::warn!(
-            %error,
-            "cannot renew the resolver's route to tasks; some tasks may get no DNS answers"
-        );
-    }
-    Ok(Arc::new(namespace))
 }

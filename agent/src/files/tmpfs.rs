@@ -7,7 +7,6 @@ use std::path::Path;
 
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sys::statvfs::{FsFlags, statvfs};
 
 /// Mount flags. Without `noexec`: a config or secret may be a script, and since Docker Engine 25 the mount in
 /// a container has the flags of its source.
@@ -17,7 +16,7 @@ const FLAGS: MsFlags = MsFlags::MS_NODEV.union(MsFlags::MS_NOSUID);
 pub(super) fn ensure(directory: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o710).create(directory)?;
     if is_mounted(directory)? {
-        return allow_exec(directory);
+        return Ok(());
     }
     let new = |kind: &str, options: &str| {
         mount(Some("swarmnet"), directory, Some(kind), FLAGS, Some(options))
@@ -30,25 +29,12 @@ pub(super) fn ensure(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes `noexec` off the mount of an earlier version, and keeps the files.
-fn allow_exec(directory: &Path) -> io::Result<()> {
-    if !statvfs(directory)?.flags().contains(FsFlags::ST_NOEXEC) {
-        return Ok(());
-    }
-    let bind = |flags: MsFlags| {
-        mount(Some(directory), directory, None::<&str>, MsFlags::MS_BIND | flags, None::<&str>)
-    };
-    bind(MsFlags::MS_REMOUNT | FLAGS)?;
-    // A remount does not propagate to an engine in another mount namespace. A new mount does.
-    Ok(bind(MsFlags::empty())?)
-}
-
 /// Unmounts the file system, even while remaining containers still mount its files.
 pub(super) fn remove(directory: &Path) -> io::Result<()> {
     if !directory.exists() {
         return Ok(());
     }
-    // `allow_exec` leaves two mounts.
+    // Several mounts may lie on top of each other.
     while is_mounted(directory)? {
         umount2(directory, MntFlags::MNT_DETACH)?;
     }

@@ -22,7 +22,7 @@ use super::{Netlink, NetlinkError};
 const NEXT_HOP6: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1);
 /// Routing table of replies.
 const TABLE: u32 = 0x7377;
-pub(super) const TABLE_LOCAL: u32 = 255;
+const TABLE_LOCAL: u32 = 255;
 /// Priorities of the rules: before those of a VPN in the task, and after the table `main`.
 const RULE_FIRST: u32 = 1;
 const RULE_LAST: u32 = 32_767;

@@ -14,7 +14,6 @@ use swarmnet_ebpf::abi::{GATEWAYS6, MESH_SELF, NEXT_HOP, gateway6};
 use swarmnet_model::limits::ADDRESSES_PER_NODE_MAX;
 
 use super::addr::AddressState;
-use super::gateway_routes6::TABLE_LOCAL;
 use super::{Netlink, NetlinkError};
 
 /// Most routes that a listing returns.
@@ -33,8 +32,6 @@ pub struct Ipv6Config {
     pub prefixes: BTreeMap<Ipv6Addr, u8>,
     /// Device of the route to the tasks' gateway addresses.
     pub gateways_device: Option<u32>,
-    /// True if that route is in the table `local`; 0.4 has used the table `main`.
-    pub has_local_gateways_route: bool,
 }
 
 /// Route to an IPv6 network through a device.
@@ -42,7 +39,6 @@ pub struct Ipv6Config {
 pub struct Route6 {
     pub net: Ipv6Network,
     pub ifindex: u32,
-    pub is_in_local_table: bool,
 }
 
 impl Netlink {
@@ -75,8 +71,7 @@ impl Netlink {
             addresses,
             states,
             prefixes,
-            gateways_device: to_gateways.as_ref().map(|route| route.ifindex),
-            has_local_gateways_route: to_gateways.is_some_and(|route| route.is_in_local_table),
+            gateways_device: to_gateways.map(|route| route.ifindex),
         })
     }
 
@@ -170,9 +165,5 @@ fn entries(message: &RouteMessage) -> Vec<Route6> {
         }
     }
     let net = Ipv6Network::new(destination, message.header.destination_prefix_length).ok();
-    let is_in_local_table = u32::from(message.header.table) == TABLE_LOCAL;
-    devices
-        .into_iter()
-        .filter_map(|ifindex| Some(Route6 { net: net?, ifindex, is_in_local_table }))
-        .collect()
+    devices.into_iter().filter_map(|ifindex| Some(Route6 { net: net?, ifindex })).collect()
 }

@@ -140,7 +140,6 @@ fn a_vpn_that_takes_all_ipv6_hides_no_subnet_and_no_route_to_tasks() {
         let config = netlink.ipv6_config().await.unwrap();
         assert_eq!(config.prefixes.get(&"fd20::100".parse().unwrap()), Some(&64));
         assert_eq!(config.gateways_device, Some(index));
-        assert!(config.has_local_gateways_route);
         ip("-6 route del fd73:776e::/96 table local");
         assert_eq!(netlink.ipv6_config().await.unwrap().gateways_device, None);
     });
@@ -247,11 +246,9 @@ fn our_accepts_follow_the_operators_chain_if_the_engine_has_made_it() {
         assert!(!iptables::ensure_accepts(false).await.unwrap());
         _ = ["-N DOCKER-USER", "-A FORWARD -j DOCKER-USER", "-A FORWARD -j REJECT"].map(change);
         let before = change("-S");
-        for lines in [
-            &["-A DOCKER-USER -i swg+ -j ACCEPT"][..],
-            &["-F SWARMNET-FORWARD"],
-            &["-D FORWARD 1", "-I FORWARD 2 -j DOCKER-USER"],
-        ] {
+        for lines in
+            [&[][..], &["-F SWARMNET-FORWARD"], &["-D FORWARD 1", "-I FORWARD 2 -j DOCKER-USER"]]
+        {
             lines.iter().for_each(|line| _ = change(line));
             assert!(iptables::ensure_accepts(true).await.unwrap());
             assert!(!iptables::ensure_accepts(true).await.unwrap());
@@ -262,27 +259,6 @@ fn our_accepts_follow_the_operators_chain_if_the_engine_has_made_it() {
         }
         iptables::remove_accepts().await.unwrap();
         assert_eq!(change("-S"), before);
-    });
-}
-
-#[test]
-#[ignore = "needs root; run by make test"]
-fn the_operator_keeps_an_accept_that_looks_like_our_former_one() {
-    on_a_new_host(|_host| async {
-        let change = |line: &str| run("iptables", &Vec::from_iter(line.split(' ')));
-        change("-N DOCKER-USER");
-        for line in [
-            "-A FORWARD -j DOCKER-USER",
-            "-A DOCKER-USER -i swg+ -j ACCEPT",
-            "-A DOCKER-USER -j DROP",
-        ] {
-            change(line);
-            iptables::ensure_accepts(false).await.unwrap();
-        }
-        // After a boot, saved rules are there before our chain.
-        iptables::remove_accepts().await.unwrap();
-        iptables::ensure_accepts(false).await.unwrap();
-        assert_eq!(change("-S DOCKER-USER 1").trim(), "-A DOCKER-USER -i swg+ -j ACCEPT");
     });
 }
 

@@ -27,8 +27,6 @@ use crate::sockets::unix_socket::{ROOT_ONLY, bind, listener};
 /// Names of the sockets in `LISTEN_FDNAMES`.
 const PLUGIN: &str = "plugin";
 const API: &str = "api";
-/// Socket names of earlier versions, whose resolver used an address of the host.
-const OUTDATED: [&str; 2] = ["dns-udp", "dns-tcp"];
 /// Access for root and the group `docker`, as with the engine's own socket.
 const API_MODE: u32 = 0o660;
 const API_GROUP: &str = "docker";
@@ -60,14 +58,6 @@ impl Sockets {
                 dns_sockets::UDP => stored.udp = Some(socket),
                 dns_sockets::TCP => stored.tcp = Some(socket),
                 name if name.starts_with(task_listeners::PREFIX) => of_tasks.inherit(name, socket),
-                name if OUTDATED.contains(&name) => {
-                    tracing::warn!(
-                        %name,
-                        "the supervisor holds port 53 of this host, which swarmnet no longer \
-                         needs; the port stays occupied until you remove this socket from its \
-                         configuration"
-                    );
-                }
                 _ => tracing::warn!(%name, "an inherited socket has an unknown name; closing it"),
             }
         }

@@ -310,7 +310,7 @@ pub(crate) fn are_rotated_by_one_update(lab: &Lab) {
     lab.docker("secret rm key2");
 }
 
-/// A start script comes as a config or secret, also on a node whose files an earlier version has mounted.
+/// A start script comes as a config or secret.
 pub(crate) fn can_be_executed(lab: &Lab) {
     let run_script = |kind: &str, name: &str| {
         create(lab, kind, name, "#!/bin/sh\necho the script runs\nexec sleep 100000\n");
@@ -328,13 +328,8 @@ pub(crate) fn can_be_executed(lab: &Lab) {
     run_script("secret", "as-secret");
 
     let before = containers(lab, "node01", "as-secret");
-    // The mount of an earlier version has `noexec` for the daemon and for the engine.
-    for pid in [lab.daemon_pid("node01"), lab.engine_pid("node01")] {
-        let remount = format!("mount -o remount,bind,nosuid,nodev,noexec {TASK_FILES}");
-        lab.ok("node01", &["sh", "-c", &format!("nsenter --mount --target {pid} {remount}")]);
-    }
     lab.restart_daemon("node01");
-    run_script("config", "upgraded");
+    run_script("config", "after-restart");
     assert_eq!(containers(lab, "node01", "as-secret"), before);
     assert_eq!(files_on(lab, "node01"), 3, "running tasks keep their files");
     let options = lab.ok("node01", &["findmnt", "--noheadings", "-o", "OPTIONS", TASK_FILES]);

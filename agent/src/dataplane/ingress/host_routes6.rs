@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn a_long_list_and_a_failure_bring_a_pause_and_keep_the_routes() {
         let (mut known, now) = (HostRoutes6::default(), Instant::now());
-        let route = Route6 { net: "::/0".parse().unwrap(), ifindex: 2, is_in_local_table: false };
+        let route = Route6 { net: "::/0".parse().unwrap(), ifindex: 2 };
         let mut after = |count: Option<usize>| {
             known.take(count.map(|count| vec![route; count]), now);
             (known.get().map(|routes| routes.len()), known.rests_until.is_some())

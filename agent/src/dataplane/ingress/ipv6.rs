@@ -74,11 +74,7 @@ mod tests {
 
     #[test]
     fn a_full_routing_table_keeps_its_default_route() {
-        let route = |net: String| Route6 {
-            net: net.parse().unwrap(),
-            ifindex: 2,
-            is_in_local_table: false,
-        };
+        let route = |net: String| Route6 { net: net.parse().unwrap(), ifindex: 2 };
         let many = (0..20_000).map(|n| format!("2001:db8:{n:x}::/48"));
         let all: Vec<_> = many.chain(["::/0".to_owned()]).map(route).collect();
         let entries = routes(all.iter());

@@ -85,7 +85,6 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
             .map(|it| it.addr)
             .filter(|_| snapshot.routes.networks.iter().any(|net| net.ip() == HOST_ALIASES)),
         ipv6: snapshot.ipv6.gateways_device == Some(host.index)
-            && snapshot.ipv6.has_local_gateways_route
             && sysctl::is_forwarding6().unwrap_or(false)
             && uplinks_without_router(kernel).next().is_none(),
     })

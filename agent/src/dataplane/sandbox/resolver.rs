@@ -35,20 +35,8 @@ pub(super) async fn lead_there(kernel: &Kernel) -> Result<u32, ApplyError> {
     let ifindex = there.link(FAR).await?.index;
     there.add_address(Address { ifindex, addr: RESOLVER, prefix: 32 }).await?;
     there.set_up(ifindex).await?;
-    route_to_tasks(&there, ifindex).await?;
+    let net = Ipv4Network::new(DNS_CLIENTS, DNS_CLIENTS_PREFIX).expect("a constant prefix length");
+    there.set_onlink_route(OnlinkRoute { net, via: NEXT_HOP, ifindex, mtu: None }).await?;
     there.set_neighbor(Neighbor { ifindex, addr: NEXT_HOP, mac: VMAC }).await?;
     Ok(kernel.netlink.link(device).await?.index)
-}
-
-/// Writes the route to tasks again if the pair exists: the namespace outlives an upgrade, and earlier versions
-/// had a narrower route.
-pub(crate) async fn renew_route(namespace: &Namespace) -> Result<(), ApplyError> {
-    let there = Netlink::open_inside(&namespace.file)?;
-    let Ok(link) = there.link(FAR).await else { return Ok(()) };
-    route_to_tasks(&there, link.index).await
-}
-
-async fn route_to_tasks(there: &Netlink, ifindex: u32) -> Result<(), ApplyError> {
-    let net = Ipv4Network::new(DNS_CLIENTS, DNS_CLIENTS_PREFIX).expect("a constant prefix length");
-    Ok(there.set_onlink_route(OnlinkRoute { net, via: NEXT_HOP, ifindex, mtu: None }).await?)
 }

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 
 use super::ruleset::NameField::{InInterface, OutInterface};
 use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table};
-use crate::firewall::write::iptables::{
-    ENGINE_CHAIN, EngineRules, FORMER_RULES, OWN_CHAIN, USER_CHAIN,
-};
+use crate::firewall::write::iptables::{ENGINE_CHAIN, EngineRules, OWN_CHAIN, USER_CHAIN};
 use crate::firewall::write::nft::ENGINE_TABLE;
 use crate::firewall::write::nft_ports::REDIRECTS_CHAIN;
 use crate::firewall::write::nft_rules::TABLE;
@@ -215,7 +213,7 @@ fn is_managed(table: &str, chain: &str, rule: &Rule, bridges: &BTreeSet<String>)
         })
     };
     match (table, chain, &rule.action) {
-        (_, USER_CHAIN, _) => FORMER_RULES.contains(&rule.text.as_str()),
+        (_, USER_CHAIN, _) => false,
         (_, _, Action::Jump(target)) if target == USER_CHAIN || is_managed_chain(target) => true,
         ("filter", "FORWARD", Action::Accept) => {
             has_bridge(InInterface, false) || has_bridge(OutInterface, false)

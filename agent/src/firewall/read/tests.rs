@@ -55,10 +55,10 @@ fn only_rules_on_the_way_of_clients_are_foreign() {
     for (place, line, is_foreign) in [
         ("FIRST", "", false),
         ("FIRST", "-A INPUT -j DROP", false),
-        ("FIRST", "-A DOCKER-USER -i swg+ -j ACCEPT", false),
         ("LAST", "-A FORWARD -j own", false),
         ("TRANSLATION", "-A POSTROUTING -j SNAT --to-source 10.0.0.2", false),
         ("FIRST", "-A FORWARD -j own", true),
+        ("FIRST", "-A DOCKER-USER -i swg+ -j ACCEPT", true),
         ("FIRST", "-A DOCKER-USER -m future --option -j FUTURE", true),
         ("RAW", "-A PREROUTING -s 192.0.2.7/32 -j DROP", true),
         ("TRANSLATION", "-A PREROUTING -p tcp -m tcp --dport 80 -j REDIRECT", true),

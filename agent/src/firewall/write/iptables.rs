@@ -23,16 +23,6 @@ const RULES: [&str; 4] = [
     "-o swg+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
 ];
 
-/// Rules that earlier versions have written into [`USER_CHAIN`].
-pub const FORMER_RULES: [&str; 6] = [
-    "-i swg+ -j ACCEPT",
-    "-o swg+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-    "-o swn-host -m conntrack --ctstate DNAT -j ACCEPT",
-    "-i swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-    "-i swn-host -j ACCEPT",
-    "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-];
-
 /// What the kernel's rules show of the engine's firewall backend. The engine itself may not run yet.
 pub struct EngineRules {
     pub uses_nftables: bool,
@@ -126,28 +116,17 @@ fn additions(listing: &str) -> Vec<String> {
             None => format!("-A FORWARD -j {OWN_CHAIN}"),
         });
     }
-    if !has_chain(listing, OWN_CHAIN) {
-        commands.extend(former_removals(listing));
-    }
     commands
 }
 
 fn removals(listing: &str) -> Vec<String> {
-    let mut commands: Vec<String> = former_removals(listing).collect();
+    let mut commands = Vec::new();
     if has_chain(listing, OWN_CHAIN) {
         let jumps = jumps_to(listing, OWN_CHAIN);
         commands.extend(jumps.iter().map(|_| format!("-D FORWARD -j {OWN_CHAIN}")));
         commands.extend([format!("-F {OWN_CHAIN}"), format!("-X {OWN_CHAIN}")]);
     }
     commands
-}
-
-/// Removes the accepts of an earlier version, which stand at the end of the chain. Before another rule,
-/// the same text changes verdicts, and may be the operator's.
-fn former_removals(listing: &str) -> impl Iterator<Item = String> {
-    let rules = Vec::from_iter(rules_of(listing, USER_CHAIN).take_while(|it| *it != "-j RETURN"));
-    let former = rules.into_iter().rev().take_while(|rule| FORMER_RULES.contains(rule));
-    former.map(|rule| format!("-D {USER_CHAIN} {rule}"))
 }
 
 /// Returns the numbers of the rules of FORWARD that call a chain for all packets.
