@@ -1,21 +1,19 @@
 //! Files that list the programs of the host with published ports: for the next daemon, and for
 //! `swarmnet debug ingress`, which must work without a daemon.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
 use super::port_owners::{Owner, PortId, Program};
-use crate::replace_file::{replace_synced, replace_unsynced};
+use crate::replace_file::replace_synced;
 
 /// Programs of the host that listen on published ports.
 const OWNERS_FILE: &str = "port-owners.json";
-/// Ports of these programs only, for releases that do not read [`OWNERS_FILE`].
+/// Ports of these programs only. A state directory may have this file in place of [`OWNERS_FILE`].
 const CONFLICTS_FILE: &str = "port-conflicts.json";
 
-/// Returns the port owners that an earlier daemon has written. A release that knew no owners has
-/// left a list of the ports that it took from programs.
+/// Returns the port owners that an earlier daemon has written.
 pub fn read(directory: &Path) -> Vec<Owner> {
     let read = |file| std::fs::read(directory.join(file)).unwrap_or_default();
     if let Ok(owners) = serde_json::from_slice(&read(OWNERS_FILE)) {
@@ -40,10 +38,7 @@ pub fn read(directory: &Path) -> Vec<Owner> {
 /// # Errors
 /// The directory is missing or the disk is full.
 pub fn write(directory: &Path, owners: &[Owner]) -> io::Result<()> {
-    replace_synced(&directory.join(OWNERS_FILE), &serde_json::to_vec(owners)?, 0o644)?;
-    let published = owners.iter().filter(|owner| owner.is_published);
-    let ports: BTreeSet<PortId> = published.map(|it| (it.protocol, it.port)).collect();
-    replace_unsynced(&directory.join(CONFLICTS_FILE), &serde_json::to_vec(&ports)?)
+    replace_synced(&directory.join(OWNERS_FILE), &serde_json::to_vec(owners)?, 0o644)
 }
 
 #[cfg(test)]
@@ -51,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn owners_are_read_again_and_so_are_the_ports_of_an_earlier_version() {
+    fn owners_are_read_again_and_so_are_plain_ports() {
         let directory = tempfile::tempdir().unwrap();
         assert!(read(directory.path()).is_empty());
         std::fs::write(directory.path().join(CONFLICTS_FILE), "[[6,22],[17,53]]").unwrap();
@@ -60,7 +55,5 @@ mod tests {
         assert_eq!(names, ["22/tcp", "53/udp"]);
         write(directory.path(), &owners[..1]).unwrap();
         assert_eq!(read(directory.path()), owners[..1]);
-        let older = std::fs::read_to_string(directory.path().join(CONFLICTS_FILE)).unwrap();
-        assert_eq!(older, "[[6,22]]");
     }
 }
