@@ -21,10 +21,6 @@ pub struct Inventory {
     pub nodes: Vec<NodeInventory>,
     /// Content ids of each pushed tag, by its canonical name.
     pub pushed_tags: BTreeMap<String, Vec<String>>,
-    /// True while a manager is too old for conditions in the start order.
-    pub lacks_start_conditions: bool,
-    /// Reason why ports cannot have addresses of their own yet.
-    pub port_addresses_refusal: Option<String>,
     /// True if this manager's option `remote-containers` is false.
     pub lacks_remote_access: bool,
 }

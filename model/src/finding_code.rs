@@ -378,10 +378,6 @@ codes! {
             message: "service mail has the source address 2001:db8::25, but was started without ipv6-egress",
             cause: "the container has no IPv6 egress",
             fix: "[enable it](../concepts/ipv6.md#ipv6-egress), and restart the container";
-        EgressSourceIgnored = "egress-source-ignored", "a node is too old for the source address of a container",
-            message: "this node is too old for the source address of service mail",
-            cause: "it uses the node's default address",
-            fix: "upgrade the node";
         FirewallBypassed = "firewall-bypassed", "firewall rules have no effect on published ports",
             message: "firewall rules have no effect on published ports",
             cause: "the node has `firewall = \"bypass\"`, as after an upgrade",
@@ -428,10 +424,6 @@ codes! {
             message: "port 8120/tcp opens the protected service db to everybody",
             cause: "a policy does not cover published ports",
             fix: "`swarmnet.publish.allow`; `0.0.0.0/0,::/0` to allow everyone";
-        PolicyOldNode = "policy-old-node", "a node is too old for the policy of its containers",
-            message: "its swarmnet is too old for the network policy of its containers",
-            cause: "it was downgraded",
-            fix: "upgrade the node";
         ProtectionRemoved = "protection-removed", "an update has removed a policy, a list of clients, a floating address or a source address",
             message: "the last update or rollback of service db has removed …",
             fix: "add the label again; any later update clears the message";
@@ -477,6 +469,9 @@ codes! {
 }
 
 impl FindingCode {
+    /// Codes of findings that no longer exist. Stored labels may still name them.
+    pub(crate) const RETIRED: [&str; 2] = ["egress-source-ignored", "policy-old-node"];
+
     /// True if tasks have certainly failed, or cannot start.
     pub fn is_failure(self) -> bool {
         [Self::TasksFailing, Self::RestartsEnded, Self::JobFailed, Self::VolumeUnavailable]

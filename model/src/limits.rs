@@ -98,8 +98,6 @@ pub const CONTAINER_NAME_LENGTH_MAX: usize = 253;
 pub const TASKS_PER_SERVICE_MAX: u64 = 1_000_000;
 /// Published ports of a service: the default range of the TURN server coturn.
 pub const PORTS_PER_SERVICE_MAX: usize = 16_384;
-/// Published ports of a service that every version takes.
-pub const PORTS_OF_EVERY_VERSION: usize = 2_768;
 /// Bytes that a transaction may have in addition for each published port: a service holds each six times.
 pub const TRANSACTION_BYTES_PER_PORT: usize = 640;
 /// Addresses and prefixes in a list of an access rule for published ports: the kernel's table has

@@ -2,8 +2,8 @@
 //! stores.
 //!
 //! Engines describe the same image differently: the classic store of Engine 29 turns the port `8080` into `8080/tcp`,
-//! and engines before 25 omit the start interval of a health check. Version 0.4 took the description as it was.
-//! Managers store these ids, so their computation must not change.
+//! and engines before 25 omit the start interval of a health check. Managers store these ids, so their computation
+//! must not change. A stored id may also be the digest of one engine's description as it is.
 
 use std::collections::BTreeSet;
 
@@ -37,12 +37,7 @@ impl Image {
         self.digest(&without_start_interval(with_ports(&self.config, &[])))
     }
 
-    /// Returns the id that version 0.4 computes with this engine.
-    pub fn content_id_of_0_4(&self) -> String {
-        self.digest(&self.config)
-    }
-
-    /// Returns every id that any version may have stored for this image.
+    /// Returns every id that may be stored for this image.
     pub fn content_ids(&self) -> BTreeSet<String> {
         let ports = self.config[PORTS].as_object().into_iter().flat_map(Map::keys);
         let tcp_ports: Vec<&str> = ports.filter_map(|port| tcp_number(port)).collect();
@@ -50,7 +45,7 @@ impl Image {
         if tcp_ports.len() <= MIXED_PORTS_MAX {
             choices = subsets(&tcp_ports);
         }
-        let mut ids = BTreeSet::from([self.content_id_of_0_4()]);
+        let mut ids = BTreeSet::from([self.digest(&self.config)]);
         for bare_ports in choices {
             let config = with_ports(&self.config, &bare_ports);
             ids.insert(self.digest(&config));
@@ -166,9 +161,9 @@ mod tests {
     }
 
     #[test]
-    fn the_ids_of_version_0_4_match_after_an_upgrade_of_the_engine() {
+    fn ids_of_unchanged_descriptions_match_after_an_upgrade_of_the_engine() {
         let [of_28, of_29, of_24] = renderings();
-        for stored in [&of_24, &of_28, &of_29].map(Image::content_id_of_0_4) {
+        for stored in [&of_24, &of_28, &of_29].map(|image| image.digest(&image.config)) {
             assert!(of_28.has_content(&stored));
             assert!(of_29.has_content(&stored));
             assert!(!image("a", &json!({})).has_content(&stored));

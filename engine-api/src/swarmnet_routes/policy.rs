@@ -13,7 +13,7 @@ use swarmnet_model::name::closest;
 use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::policy::suggest::Stack;
 use swarmnet_model::service::stack_of;
-use swarmnet_model::{Call, Feature, Tables};
+use swarmnet_model::{Call, Tables};
 
 use crate::app::{App, Exchange};
 use crate::ask::ask_each;
@@ -63,8 +63,6 @@ pub(crate) async fn bans(mut x: Exchange) -> Answer {
 pub(crate) async fn set(mut x: Exchange) -> Answer {
     let SetRequest { network, labels } = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    // An older leader cannot read the call, and would not say why.
-    tables.require(Feature::NetworkPolicy)?;
     let id = find_swarm_network(&tables, &network)?.id.clone();
     x.app.ask(Call::SetNetworkPolicy { id, labels }).await?;
     reply::empty(StatusCode::OK)
@@ -90,7 +88,7 @@ pub(crate) async fn suggest(mut x: Exchange) -> Answer {
     reply::ok(&stack.suggest(&flows))
 }
 
-/// Sums the flows of all nodes, and names the nodes that are down, too old or do not answer.
+/// Sums the flows of all nodes, and names the nodes that are down or do not answer.
 pub(crate) async fn collect(app: &App, tables: &Tables) -> Flows {
     let nodes = tables.nodes.values().cloned().collect();
     let mut answers = ask_each::<NodeFlows>(app, nodes, &Question::Flows);

@@ -1,5 +1,4 @@
-//! The part of `swarmnet compose` that needs the engines of other nodes. It uses only Docker's API on them, so they
-//! may run an older release.
+//! The part of `swarmnet compose` that needs the engines of other nodes. It uses only Docker's API on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +18,7 @@ use swarmnet_model::constraint::Constraint;
 use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::local_volumes::is_anonymous;
 use swarmnet_model::service::STACK_LABEL;
-use swarmnet_model::{Feature, LocalNetworks, Node, NodeId, NodeState, Tables, Task, TaskId};
+use swarmnet_model::{LocalNetworks, Node, NodeId, NodeState, Tables, Task, TaskId};
 use tokio::time::timeout;
 
 use super::images;
@@ -45,11 +44,6 @@ pub(super) async fn inventory(x: Exchange, project: &str) -> Answer {
         pushed_tags: tags
             .map(|(name, tag)| (name.clone(), tag.contents.values().cloned().collect()))
             .collect(),
-        lacks_start_conditions: tables.require(Feature::StartConditions).is_err(),
-        port_addresses_refusal: tables
-            .require(Feature::PortAddresses)
-            .err()
-            .map(|error| error.message),
         lacks_remote_access: !x.app.remote_containers,
     })
 }

@@ -14,7 +14,7 @@ use swarmnet_model::volume_move::{
     Acceptance, CopyReference, MoveProgress, MoveRequest, VolumeCommand, VolumePass,
 };
 use swarmnet_model::{
-    Call, CallError, Feature, NodeId, RelayShare, Reply, SecretText, Service, Tables, VolumeCall,
+    Call, CallError, NodeId, RelayShare, Reply, SecretText, Service, Tables, VolumeCall,
 };
 use swarmnet_volumes::coordinator::{
     self, BUFFER_BYTES, ByteStream, Manager, NodeError, Nodes, Swarm,
@@ -45,11 +45,6 @@ pub(crate) async fn list(x: Exchange) -> Answer {
 pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
     let request: MoveRequest = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    tables.require(if request.update_constraint {
-        Feature::VolumeMaintenance
-    } else {
-        Feature::VolumeMoves
-    })?;
     check_remote_access(&x.app)?;
     let plan = coordinator::plan(&tables, request)?;
     let (lines_tx, lines_rx) = mpsc::channel(LINES_QUEUED_MAX);
@@ -75,7 +70,6 @@ async fn next_line(
 pub(crate) async fn choose(mut x: Exchange) -> Answer {
     let CopyReference { volume, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    tables.require(Feature::VolumeMaintenance)?;
     let node = find_node_preferring_ready(&tables, &node)?.id.clone();
     coordinator::choose(&swarm_as_asked(&x), volume.clone(), node).await?;
     acceptance(&x.app, &tables, &volume).await
@@ -122,7 +116,6 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
 
 pub(crate) async fn list_stale(x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
-    tables.require(Feature::VolumeMaintenance)?;
     reply::ok(&coordinator::list_stale(&tables))
 }
 
@@ -130,7 +123,6 @@ pub(crate) async fn list_stale(x: Exchange) -> Answer {
 pub(crate) async fn prune(mut x: Exchange) -> Answer {
     let CopyReference { volume, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    tables.require(Feature::VolumeMaintenance)?;
     let node = find_node_preferring_ready(&tables, &node)?;
     check_file_access(&x.app, &node.id)?;
     reply::ok(&coordinator::prune(&swarm_as_asked(&x), &tables, &volume, node).await?)

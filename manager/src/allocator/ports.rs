@@ -29,13 +29,6 @@ pub enum PortError {
     Exhausted { protocol: Protocol },
 }
 
-/// Whether other services have ingress ports with the numbers of a service's ports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sharing {
-    Alone,
-    AtOtherAddresses,
-}
-
 /// Publish mode of a port that is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortUse {
@@ -176,8 +169,7 @@ pub fn check_conflicts(
     spec: &ServiceSpec,
     own: Option<&ServiceId>,
     tables: &Tables,
-) -> Result<Sharing, PortError> {
-    let mut sharing = Sharing::Alone;
+) -> Result<(), PortError> {
     let others =
         tables.services.values().filter(|other| !other.pending_delete && Some(&other.id) != own);
     let named = spec.endpoint.ports.iter().filter(|port| port.published_port != 0);
@@ -191,14 +183,15 @@ pub fn check_conflicts(
                 && is_ingress(used)
                 && are_apart(spec.options(), other.spec.options(), port)
             {
-                sharing = Sharing::AtOtherAddresses;
-            } else if is_ingress(port) || is_ingress(used) {
+                continue;
+            }
+            if is_ingress(port) || is_ingress(used) {
                 let kind = if is_ingress(used) { PortUse::Ingress } else { PortUse::Host };
                 return Err(in_use(used.published_port, &other.id, kind, tables));
             }
         }
     }
-    Ok(sharing)
+    Ok(())
 }
 
 /// Returns the host-mode ports that the scheduler has chosen for a service's tasks.
@@ -314,7 +307,7 @@ mod tests {
     fn a_service_does_not_conflict_with_itself() {
         let world = World::given("service web publish=80:80 endpoint");
         let web = world.tables.services.values().next().unwrap();
-        assert_eq!(check_conflicts(&web.spec, Some(&web.id), &world.tables), Ok(Sharing::Alone));
+        assert_eq!(check_conflicts(&web.spec, Some(&web.id), &world.tables), Ok(()));
     }
 
     proptest! {

@@ -11,8 +11,8 @@ use swarmnet_model::limits::{
     NETWORKS_PER_TASK_MAX,
 };
 use swarmnet_model::{
-    AttachCall, AttachedContainer, Attachment, CallError, Code, Feature, Network, Node, NodeId,
-    Tables, TaskId, Timestamp, WantedAttachment,
+    AttachCall, AttachedContainer, Attachment, CallError, Code, Network, Node, NodeId, Tables,
+    TaskId, Timestamp, WantedAttachment,
 };
 
 use crate::allocator;
@@ -226,14 +226,6 @@ fn blocker(node: &Node, network: &Network) -> Option<String> {
     // A node can ask without a session, for a network of its stored view.
     if let Err(refusal) = node.check_level() {
         return Some(refusal.to_string());
-    }
-    if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
-        let advice = Feature::Ipv6Networks.upgrade_advice("it");
-        return Some(format!("swarmnet on this node is too old for IPv6: {advice}"));
-    }
-    if network.spec.labels.options().isolate.is_some() && !node.supports(Feature::NetworkPolicy) {
-        let advice = Feature::NetworkPolicy.upgrade_advice("it");
-        return Some(format!("swarmnet on this node is too old for network policy: {advice}"));
     }
     let reason = node.encryption_blocker().filter(|_| network.encrypted)?;
     Some(format!("this node cannot encrypt: {reason}"))

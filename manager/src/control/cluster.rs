@@ -41,9 +41,6 @@ pub(super) fn update(
         return Err(CallError::invalid("minimum certificate expiry time is: 1h0m0s"));
     }
     spec.labels.check(labels::PREFIX)?;
-    if spec.labels != present.spec.labels {
-        tables.require_for_labels(&spec.labels.report().features)?;
-    }
     let mut cluster = Cluster::clone(present);
     cluster.spec =
         ClusterSpec { labels: compat::without_reserved(&spec.labels).into(), ..spec.clone() };

@@ -9,7 +9,7 @@ use swarmnet_model::labels::egress_source::{
 };
 use swarmnet_model::labels::{BadLabel, EGRESS_PREFIX, EGRESS_SOURCE, with_prefix};
 use swarmnet_model::limits::EGRESS_SOURCES_MAX;
-use swarmnet_model::{CallError, Feature, NetworkSpec, Service, ServiceSpec, Tables};
+use swarmnet_model::{CallError, NetworkSpec, Service, ServiceSpec, Tables};
 
 /// Checks the label of a service.
 pub(super) fn check_service(
@@ -50,7 +50,7 @@ pub(super) fn check_network(tables: &Tables, spec: &NetworkSpec) -> Result<(), C
     if let Some(reason) = limit_refusal(tables, source) {
         return refuse(first, &reason);
     }
-    tables.require(Feature::EgressSources)
+    Ok(())
 }
 
 /// Returns the service or network that uses an address as a source.

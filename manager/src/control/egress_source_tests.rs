@@ -109,15 +109,6 @@ fn a_wrong_network_option_is_refused_by_name() {
 }
 
 #[test]
-fn label_and_option_wait_for_the_upgrade_of_all_nodes() {
-    let old = "node n1 version=0.4.0";
-    let labelled = spec("swarmnet.egress.source=192.0.2.1");
-    assert!(refusal(&World::given(old).tables, &labelled).ends_with("upgrade n1"));
-    let network = network_spec(HOST_IPV4_OPTION, "192.0.2.1");
-    assert!(network_refusal(old, &network).ends_with("upgrade n1"));
-}
-
-#[test]
 fn the_sources_of_a_swarm_are_limited() {
     let line = |number| format!("service s{number} swarmnet.egress.source=10.1.{number}.1\n");
     let tables = World::given(&String::from_iter((0..EGRESS_SOURCES_MAX).map(line))).tables;

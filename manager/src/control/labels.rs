@@ -7,10 +7,8 @@ use swarmnet_model::labels::after::Dependency;
 use swarmnet_model::labels::{AFTER, BadLabel, DEVICES, PREFIX, with_prefix};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, ZONE_LABELS_MAX};
 use swarmnet_model::rules::fixed_address;
-use swarmnet_model::template::has_secret_variables;
 use swarmnet_model::{
-    Attachment, CallError, EndpointMode, Feature, Network, PublishMode, Service, ServiceId,
-    ServiceSpec, Tables, Task,
+    Attachment, CallError, EndpointMode, Network, Service, ServiceId, ServiceSpec, Tables, Task,
 };
 
 use crate::allocator::ipam::AddressPool;
@@ -21,16 +19,8 @@ pub(super) fn check(
     spec: &ServiceSpec,
     own: Option<&ServiceId>,
 ) -> Result<(), CallError> {
-    if has_secret_variables(&spec.task.container) {
-        tables.require(Feature::SecretVariables)?;
-    }
     if with_prefix(&spec.labels, PREFIX).next().is_none() {
         return Ok(());
-    }
-    tables.require_for_labels(&spec.labels.report().features)?;
-    let is_in_host_mode = spec.endpoint.ports.iter().all(|port| port.mode == PublishMode::Host);
-    if is_in_host_mode && spec.options().floating.is_some() {
-        tables.require(Feature::FloatingPorts)?;
     }
     let services = tables.services.values().map(AsRef::as_ref);
     let others: Vec<_> = services.filter(|it| !it.pending_delete && Some(&it.id) != own).collect();
@@ -247,16 +237,6 @@ mod tests {
     }
 
     #[test]
-    fn new_labels_wait_for_the_upgrade_of_all_managers() {
-        for words in ["swarmnet.shm-size=1g", "swarmnet.publish.sticky=client"] {
-            assert!(refusal("node m manager version=0.1.0", words).ends_with("upgrade m"));
-        }
-        let before_labels = "node m manager version=0.2.0+git20261226164339";
-        assert!(refusal(before_labels, "swarmnet.devices=/dev/dri").ends_with("upgrade m"));
-        assert_eq!(refusal("node m manager version=0.1.0", "swarmnet.volumes.sticky=false"), "");
-    }
-
-    #[test]
     fn a_floating_address_is_free_and_within_reach() {
         let node = "node n1 subnet=10.1.0.1/24 subnet=fd00::1/64";
         let refusal = |more: &str, value: &str| {
@@ -290,14 +270,12 @@ mod tests {
             assert_eq!(refusal(more, "10.2.0.9"), "", "{more}");
         }
         assert_eq!(refusal("node n2 hook=true subnet=10.2.0.9/32", "10.2.0.9"), "");
-        assert!(refusal("node n2 version=0.2.0", "10.1.0.9").ends_with("upgrade n2"));
     }
 
     #[test]
-    fn a_private_port_needs_new_nodes_and_its_loss_is_reported() {
+    fn the_loss_of_a_private_port_is_reported() {
         let words = ["publish=80:80", "swarmnet.publish.address.80=::1"];
         assert_eq!(refusal("node n1", &words.join(" ")), "");
-        assert!(refusal("node n1 version=0.2.0", &words.join(" ")).ends_with("upgrade n1"));
         let private = service("web", &words).spec;
         let public = service("web", &words[..1]).spec;
         let lost = losses(&private, &public, &Tables::default());

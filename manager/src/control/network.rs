@@ -9,7 +9,7 @@ use swarmnet_model::name::{check_dns_name, short_list};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
 use swarmnet_model::{
-    CallError, Code, Feature, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, NodeNetwork,
+    CallError, Code, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, NodeNetwork,
     NodeNetworkSpec, PublishMode, Service, Tables, Timestamp, Vni,
 };
 
@@ -39,13 +39,9 @@ pub(super) fn create(
         return Err(BadLabel::new(label, "no effect on a network: set it on the services").into());
     }
     egress_source::check_network(tables, spec)?;
-    if spec.asks_for_encryption() {
-        tables.require(Feature::EncryptedNetworks)?;
-    }
     let mut subnet = subnet::choose(tables, spec)?;
     check_reserved(spec, subnet.subnet)?;
     if let Some(ipv6) = &spec.ipv6 {
-        tables.require(Feature::Ipv6Networks)?;
         subnet.ipv6 = Some(subnet6::choose(tables, ipv6, &subnet)?);
     }
     let vni = vni(tables, spec)?;

@@ -1,10 +1,8 @@
 //! Tests of calls that create and remove networks.
 
-use serde_json::Value;
 use swarmnet_model::NodeNetworkAttachment;
 use swarmnet_model::network::dual_stack::Ipv6Spec;
 use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
-use swarmnet_proto::document::{decode_whole, encode};
 
 use super::*;
 use crate::world::{START, World};
@@ -106,40 +104,6 @@ fn every_value_of_the_option_encrypts() {
         assert!(created(with_option(ENCRYPTED_OPTION, value)).unwrap().encrypted, "{value}");
     }
     assert!(!created(|_| {}).unwrap().encrypted);
-}
-
-#[test]
-fn an_older_manager_refuses_an_encrypted_network() {
-    /// Stored network of version 0.1.
-    #[derive(serde::Deserialize)]
-    #[expect(dead_code, reason = "only decoded")]
-    struct OlderNetwork {
-        id: Value,
-        version: Value,
-        created_at: Value,
-        updated_at: Value,
-        spec: NetworkSpec,
-        vni: Value,
-        subnet: Value,
-        pending_delete: bool,
-    }
-    let is_read = |network| decode_whole::<OlderNetwork>(&encode(&network)).is_ok();
-    assert!(is_read(created(|_| {}).unwrap()));
-    assert!(!is_read(created(with_option(ENCRYPTED_OPTION, "")).unwrap()));
-}
-
-#[test]
-fn encryption_waits_until_every_server_is_new_enough() {
-    let mut spec = NetworkSpec { name: "new".to_owned(), ..NetworkSpec::default() };
-    with_option(ENCRYPTED_OPTION, "")(&mut spec);
-    let refusal = |nodes| create(&World::given(nodes).tables, &spec, START, &mut || 1).err();
-    for old in ["node a\nnode b version=0.1.0", "node b down manager version=0.1.0"] {
-        let text = "encrypted networks need swarmnet 0.2 or later on every node: upgrade b";
-        assert_eq!(refusal(old).unwrap().message, text);
-    }
-    let two_old = refusal("node a version=0.1.0\nnode b version=0.1.0\nnode c").unwrap();
-    assert!(two_old.message.ends_with("upgrade a, b"), "{two_old:?}");
-    assert_eq!(refusal("node a\nnode b down version=0.1.0"), None);
 }
 
 #[test]
@@ -291,17 +255,12 @@ fn an_ipv6_subnet_is_taken_or_refused_with_the_reason() {
 }
 
 #[test]
-fn ipv6_needs_its_mtu_and_new_servers() {
+fn ipv6_needs_its_mtu() {
     let mut spec = NetworkSpec { name: "new".to_owned(), ..NetworkSpec::default() };
     with_ipv6("", "")(&mut spec);
-    let refusal = |spec: &NetworkSpec| {
-        let tables = World::given("node b version=0.1.0").tables;
-        create(&tables, spec, START, &mut || 1).err().unwrap().message
-    };
-    let old = "networks with IPv6 need swarmnet 0.2 or later on every node: upgrade b";
-    assert_eq!(refusal(&spec), old);
     with_option(MTU_OPTION, "1329")(&mut spec);
-    assert_eq!(refusal(&spec), format!("{MTU_OPTION}: IPv6 needs at least 1330"));
+    let refusal = create(&World::given("node b").tables, &spec, START, &mut || 1).err().unwrap();
+    assert_eq!(refusal.message, format!("{MTU_OPTION}: IPv6 needs at least 1330"));
 }
 
 #[test]

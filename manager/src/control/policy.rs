@@ -1,15 +1,10 @@
 //! Pure: checks network policy in the writes of services and networks, and changes the policy of a network.
-//!
-//! A manager that is too old for policies never leads a swarm that has any (`Cluster::uses_policy`). The enforcer
-//! removes tasks with a policy from nodes that are too old.
 
 use std::collections::BTreeMap;
 
 use swarmnet_model::labels::{ALLOW, BadLabel, NetworkLabels, POLICY_PREFIX, TRUSTED, with_prefix};
 use swarmnet_model::policy::labels;
-use swarmnet_model::{
-    Attachment, CallError, Cluster, Code, Feature, NetworkId, NodeId, Tables, Task, TaskState,
-};
+use swarmnet_model::{CallError, Cluster, NetworkId, Tables};
 
 use super::call::CallDecision;
 use crate::store::Change;
@@ -23,7 +18,6 @@ pub(super) fn set(
     id: &NetworkId,
     wanted: &BTreeMap<String, Option<String>>,
 ) -> Result<CallDecision, CallError> {
-    tables.require(Feature::NetworkPolicy)?;
     let network =
         tables.kept_network(id).ok_or_else(|| CallError::not_found("network", id.as_str()))?;
     let mut labels = network.spec.labels.clone();
@@ -57,7 +51,6 @@ pub(super) fn admit(
     if !written.contains(&true) {
         return Ok(decision);
     }
-    tables.require(Feature::NetworkPolicy)?;
     // A second change of the cluster would conflict with one that the call has already.
     for change in &mut decision.changes {
         if let Change::PutCluster { cluster, .. } = change {
@@ -78,80 +71,27 @@ fn check(tables: &Tables, change: &Change) -> Result<bool, CallError> {
         labels::check_service(&service.spec)?;
         let stored = tables.services.get(&service.id).map(|it| &it.spec.options().allow);
         labels::check_callers(ALLOW.name, &service.spec.options().allow, stored)?;
-        if service.spec.options().restricts() {
-            check_nodes(tables, |task| task.service_id == service.id, |_| false)?;
-        }
         Ok(with_prefix(&service.spec.labels, POLICY_PREFIX).next().is_some())
     } else if let Change::CreateNetwork(network) = change {
         labels::check_callers(TRUSTED.name, &network.spec.labels.options().trusted, None)?;
-        check_network(tables, &network.spec.labels, network.spec.ingress)
+        check_network(&network.spec.labels, network.spec.ingress)
     } else if let Change::CreateNodeNetwork(network) = change {
         Ok(labels::refuse_all(&network.spec.labels, ONLY_OVERLAYS).map(|()| false)?)
     } else if let Change::SetNetworkLabels { id, labels, .. } = change {
         let stored = tables.networks.get(id).map(|it| &it.spec.labels.options().trusted);
         labels::check_callers(TRUSTED.name, &labels.options().trusted, stored)?;
-        if labels.options().isolate.is_some() {
-            check_nodes(
-                tables,
-                |task| task.spec.wants(id),
-                |attachment| attachment.network_id == *id,
-            )?;
-        }
-        check_network(
-            tables,
-            labels,
-            tables.ingress_network().is_some_and(|ingress| ingress.id == *id),
-        )
+        check_network(labels, tables.ingress_network().is_some_and(|ingress| ingress.id == *id))
     } else {
         Ok(false)
     }
 }
 
-fn check_network(
-    tables: &Tables,
-    labels: &NetworkLabels,
-    is_ingress: bool,
-) -> Result<bool, CallError> {
+fn check_network(labels: &NetworkLabels, is_ingress: bool) -> Result<bool, CallError> {
     if is_ingress {
         labels::refuse_all(labels, ONLY_OVERLAYS)?;
     }
     labels.check(POLICY_PREFIX)?;
-    let features = &labels.report().features;
-    tables.require_for_labels(features).map(|()| !features.is_empty())
-}
-
-/// Refuses a policy for tasks or standalone containers that run on a node that would ignore it.
-fn check_nodes(
-    tables: &Tables,
-    is_task: impl Fn(&Task) -> bool,
-    is_attachment: impl Fn(&Attachment) -> bool,
-) -> Result<(), CallError> {
-    if tables.nodes.values().all(|node| node.supports(Feature::NetworkPolicy)) {
-        return Ok(());
-    }
-    let tasks = tables
-        .tasks
-        .values()
-        .filter(|it| it.is_live() && it.status.state >= TaskState::Assigned && is_task(it));
-    let containers =
-        tables.attached.values().filter(|it| it.attachments.iter().any(&is_attachment));
-    let mut places = tasks
-        .filter_map(|it| Some((it.name(), it.node_id.as_ref()?)))
-        .chain(containers.map(|it| (it.name.clone(), &it.node_id)));
-    let refusal = |(name, node): (String, &NodeId)| {
-        let host = tables
-            .nodes
-            .get(node)
-            .filter(|node| !node.supports(Feature::NetworkPolicy))?
-            .hostname();
-        let advice = Feature::NetworkPolicy.upgrade_advice(host);
-        Some(format!(
-            "{name} runs on {host}, whose swarmnet is too old for network policy: {advice}"
-        ))
-    };
-    places
-        .find_map(refusal)
-        .map_or(Ok(()), |message| Err(CallError::manager(Code::FailedPrecondition, message)))
+    Ok(with_prefix(labels, POLICY_PREFIX).next().is_some())
 }
 
 #[cfg(test)]
@@ -159,7 +99,6 @@ mod tests {
     use std::sync::Arc;
 
     use swarmnet_model::diagnostics::flows::{Flow, FlowId, FlowSum, NodeFlows, Verdict};
-    use swarmnet_model::feature::Level;
     use swarmnet_model::policy::suggest::Stack;
     use swarmnet_model::service::STACK_LABEL;
 
@@ -196,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_policy_that_would_not_hold_is_refused() {
-        let mut tables = World::given("node n1 manager\nnetwork apps 10.0.1.0/24").tables;
+        let tables = World::given("node n1 manager\nnetwork apps 10.0.1.0/24").tables;
         for (words, on_container, reason) in [
             ("swarmnet.policy.alow=a", None, "label swarmnet.policy.alow: unknown on a service"),
             ("swarmnet.policy.isolate=stacks", None, "unknown on a service"),
@@ -213,12 +152,6 @@ mod tests {
             [create(&tables, "net=apps", None), create(&tables, right, None)],
             [Ok(1), Ok(2)]
         );
-        Arc::make_mut(&mut tables.nodes[&NodeId::from_text("n1")])
-            .description
-            .as_mut()
-            .unwrap()
-            .level = Some(Level(9));
-        assert!(create(&tables, right, None).unwrap_err().ends_with("upgrade n1"));
     }
 
     fn observed() -> FlowSum {

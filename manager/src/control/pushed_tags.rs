@@ -3,7 +3,7 @@
 use swarmnet_model::rules::service_images::names_in_specs;
 use swarmnet_model::service::image_name::canonical;
 use swarmnet_model::service::image_push::PushedContent;
-use swarmnet_model::{CallError, Cluster, Code, Feature, Tables, Timestamp};
+use swarmnet_model::{CallError, Cluster, Code, Tables, Timestamp};
 
 use super::call::CallDecision;
 use crate::store::Change;
@@ -16,7 +16,6 @@ pub(super) fn record(
     pushed: &PushedContent,
     now: Timestamp,
 ) -> Result<CallDecision, CallError> {
-    tables.require(Feature::ImageRecords)?;
     let mut cluster = present_cluster(tables)?;
     let name = canonical(&pushed.image);
     if !cluster.pushed_tags.contains_key(&name) && cluster.pushed_tags.len() >= PUSHED_TAGS_MAX {

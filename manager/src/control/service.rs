@@ -1,20 +1,18 @@
 //! Pure: service calls: create, update, roll back, remove.
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
-use swarmnet_model::limits::PORTS_OF_EVERY_VERSION;
 use swarmnet_model::rules::up_to_date::runs_the_same;
 use swarmnet_model::rules::{service_images, service_versions};
 use swarmnet_model::service::served::Served;
 use swarmnet_model::{
-    CallError, Code, Feature, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess,
-    RegistryAuth, RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables,
-    Timestamp, UpdateState, UpdateStatus, Version,
+    CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
+    RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp,
+    UpdateState, UpdateStatus, Version,
 };
 
 use super::file_references::check_existence;
 use super::validate::check_spec;
 use super::{labels, volume_consent};
-use crate::allocator::ports::Sharing;
 use crate::allocator::{own_ports, ports};
 use crate::control::call::CallDecision;
 use crate::discovery::registry_logins::with_origin;
@@ -267,9 +265,6 @@ fn check_surroundings(
         return Err(CallError::not_found("network", id.as_str()));
     }
     check_existence(tables, &spec.task.container.files)?;
-    if spec.endpoint.ports.len() > PORTS_OF_EVERY_VERSION {
-        tables.require(Feature::LongPortRanges)?;
-    }
     let publishes = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
     if publishes && tables.ingress_network().is_none() {
         let message = "service needs ingress network, but no ingress network is present";
@@ -285,11 +280,8 @@ fn check_surroundings(
         ),
         false => String::new(),
     };
-    match ports::check_conflicts(spec, own, tables) {
-        Ok(Sharing::Alone) => Ok(()),
-        Ok(Sharing::AtOtherAddresses) => tables.require(Feature::FloatingPorts),
-        Err(error) => Err(CallError::invalid(format!("{error}{hint}"))),
-    }
+    ports::check_conflicts(spec, own, tables)
+        .map_err(|error| CallError::invalid(format!("{error}{hint}")))
 }
 
 fn same_kind(a: ServiceMode, b: ServiceMode) -> bool {

@@ -324,20 +324,6 @@ fn an_update_without_a_change_clears_the_update_status() {
 }
 
 #[test]
-fn ipv6_in_access_rules_waits_until_every_manager_reads_it() {
-    let refusal = |nodes: &str, allowed: &str| {
-        let tables = World::given(&format!("{nodes}\nservice web")).tables;
-        let mut spec = tables.services.values().next().unwrap().spec.clone();
-        spec.labels.insert("swarmnet.publish.allow".to_owned(), allowed.to_owned());
-        labels::check(&tables, &spec, None).err().map(|error| error.message)
-    };
-    let old = "node m manager version=0.1.0";
-    assert!(refusal(old, "10.0.0.0/8,fd00::/8").unwrap().ends_with("every manager: upgrade m"));
-    assert_eq!(refusal(old, "10.0.0.0/8"), None);
-    assert_eq!(refusal("node m manager\nnode w version=0.1.0", "fd00::/8"), None);
-}
-
-#[test]
 fn an_update_runs_a_scheduled_job_only_by_force() {
     let mut world = World::given("service web job=1/1 swarmnet.schedule=@daily");
     let earlier = Timestamp(1);

@@ -11,8 +11,8 @@ use swarmnet_model::rules::volume_prune::{Decision, keep_given_up_copies};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::rules::volume_warnings::constraint_removal;
 use swarmnet_model::{
-    Availability, CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState,
-    Reply, Service, Tables, Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
+    Availability, CallError, Code, IdSource, MoveId, MovePhase, Node, NodeId, NodeState, Reply,
+    Service, Tables, Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
 };
 
 use super::call::CallDecision;
@@ -142,14 +142,11 @@ fn volumes_to_move(
     from: &NodeId,
     to: &NodeId,
 ) -> Result<BTreeSet<String>, CallError> {
-    tables.require(Feature::VolumeMoves)?;
     let all = ServiceVolumes::of(tables);
     let source = ready_node(tables, from)?;
     let records = tables.volume_records();
     let replaces = all.replaces_current(volume, source, to);
-    if replaces {
-        tables.require(Feature::VolumeMaintenance)?;
-    } else if !all.homes(volume).iter().any(|home| home.id == *from) {
+    if !replaces && !all.homes(volume).iter().any(|home| home.id == *from) {
         return Err(refused(format!(
             "{} does not have the current copy of volume {volume}",
             source.hostname()

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use swarmnet_model::Constraint;
-use swarmnet_model::feature::Feature;
 use swarmnet_model::limits::FLOATING_STANDBYS_MAX;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
@@ -84,7 +83,7 @@ fn peer(node: &Node, wanted: &WantedFacts, routes_directly: bool) -> Peer {
         own_addresses: addresses.unwrap_or_default(),
         zones: wanted.zones.iter().filter_map(zone).collect(),
         floating: BTreeMap::new(),
-        routes_directly: routes_directly && node.supports(Feature::DirectRouting),
+        routes_directly,
     }
 }
 
@@ -130,18 +129,18 @@ mod tests {
     }
 
     #[test]
-    fn only_nodes_with_the_feature_route_directly_and_only_with_the_setting() {
+    fn nodes_route_directly_only_with_the_setting() {
         let direct_nodes = |tables: &Tables| -> Vec<String> {
             let view = peers(tables, &WantedFacts::default());
             let direct = swarmnet_model::view::peers(&view).filter(|peer| peer.routes_directly);
             direct.map(|peer| peer.hostname.clone()).collect()
         };
-        let mut tables = World::given("node new\nnode old version=0.4.0").tables;
+        let mut tables = World::given("node a\nnode b").tables;
         assert!(direct_nodes(&tables).is_empty());
         let cluster = Arc::make_mut(tables.cluster.as_mut().unwrap());
         let setting = swarmnet_model::labels::DIRECT_ROUTING.name;
         cluster.spec.labels.extend([(setting.to_owned(), "true".to_owned())]);
-        assert_eq!(direct_nodes(&tables), ["new"]);
+        assert_eq!(direct_nodes(&tables), ["a", "b"]);
     }
 
     #[test]

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::feature::Feature;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::service::stack_of;
@@ -60,7 +59,7 @@ fn settings(tables: &Tables) -> Option<Item> {
         egress_sources: tables.egress_sources(),
         uses_policy: cluster.uses_policy,
         stack_callers: if cluster.uses_policy { tables.stack_callers() } else { BTreeSet::new() },
-        uses_rendezvous: tables.require(Feature::Rendezvous).is_ok(),
+        uses_rendezvous: true,
         devices: tables
             .services
             .values()

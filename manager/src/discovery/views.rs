@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::feature::Feature;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
@@ -305,9 +304,6 @@ impl NodeViews {
             old.swarm_options().direct_routing != self.tables.swarm_options().direct_routing;
         for MapDifference { old, new, .. } in differences(&old.nodes, &self.tables.nodes) {
             changed.peers = true;
-            if [old, new].into_iter().flatten().any(|node| !node.supports(Feature::Rendezvous)) {
-                changed.items.insert(ItemKey::Settings);
-            }
             // Backends show whether their node is down, and host names may have placeholders for the rest.
             let placeholder_values = |node: &Arc<Node>| {
                 let platform = node.description.as_ref().map(|description| {

@@ -6,7 +6,6 @@ use swarmnet_model::diagnostics::connectivity::{NodeTested, ProbeReport};
 use swarmnet_model::diagnostics::routing::{
     Cause, Exception, ExceptionFound, Obstacle, PathRouting, Routing, RoutingFound,
 };
-use swarmnet_model::feature::Feature;
 use swarmnet_model::{NodeId, Tables};
 
 /// Returns the way from one node to another; `None` while direct routing is off.
@@ -21,10 +20,7 @@ pub(super) fn routing(
     }
     let explained = |obstacle| Routing::new(obstacle, &from.hostname, &to.hostname);
     let Some(path) = found_between(found, from, to) else {
-        let sender = tables.nodes.get(&from.id);
-        let is_older = sender.is_some_and(|node| !node.supports(Feature::DirectRouting));
-        let cause = if is_older { Cause::OlderVersion } else { Cause::Untested };
-        let routing = explained(Some(Obstacle::local(cause)));
+        let routing = explained(Some(Obstacle::local(Cause::Untested)));
         return Some(PathRouting { routing, exceptions: Vec::new(), unlisted: 0 });
     };
     // A refusal does not say why, but the report of the refusing node does.
@@ -98,10 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_report_is_older_or_has_not_tested() {
-        let older = report("b", Some(Obstacle::remote(Cause::OlderVersion)));
-        let mixed = result("node a\nnode b version=0.4.0", "true", older, ProbeReport::default());
-        assert_eq!(reasons(mixed), ["b runs a release without direct routing"; 2]);
+    fn a_node_without_a_report_has_not_tested() {
         let late = result("node a\nnode b", "true", report("b", None), ProbeReport::default());
         assert_eq!(reasons(late), ["direct", "b could not test the direct path to a"]);
     }

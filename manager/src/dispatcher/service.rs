@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use swarmnet_model::limits::{CALL_TIMEOUT, DESCRIPTION_BYTES_MAX, STATUSES_PER_REPORT};
 use swarmnet_model::{
-    AttachCall, Code, Feature, FileData, FileReference, NodeDescription, NodeId, NodeState, Role,
-    Tables, TaskId,
+    AttachCall, Code, FileData, FileReference, NodeDescription, NodeId, NodeState, Role, Tables,
+    TaskId,
 };
 use swarmnet_proto::transport::{PeerAddr, TlsContext, name_leader};
 use swarmnet_proto::v1::dispatcher_server::Dispatcher;
@@ -118,10 +118,6 @@ impl DispatcherService {
             return Err(Status::invalid_argument(text));
         }
         let known = tables.nodes.get(&id).and_then(|n| n.description.clone());
-        if !tables.managers_support(Feature::DataPathAddr) {
-            // Earlier versions refuse entries with this field. The node repeats the new address.
-            description.data_path_addr = known.as_ref().and_then(|known| known.data_path_addr);
-        }
         if let Some(known) = known.as_ref().filter(|_| description.engine_version.is_none()) {
             // A daemon that starts before its engine knows no platform, engine labels or volumes. Tasks must
             // not leave the node for that.

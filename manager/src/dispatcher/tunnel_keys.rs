@@ -1,7 +1,7 @@
 //! Pure: checks the report of a node on its encrypted tunnel, before the report is stored.
 
-use swarmnet_model::network::encryption::{EncryptionScope, NodeEncryption};
-use swarmnet_model::{Feature, NodeId, Tables};
+use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::{NodeId, Tables};
 
 /// Longest reason: it becomes part of the error of every waiting task.
 const REASON_LENGTH_MAX: usize = 200;
@@ -13,12 +13,6 @@ pub(super) fn accepted(
     report: Option<NodeEncryption>,
 ) -> Option<NodeEncryption> {
     let report = report?;
-    // Older managers refuse entries with the field. They cannot be in a swarm that encrypts.
-    if !tables.managers_support(Feature::EncryptedNetworks)
-        && tables.encryption_scope() == EncryptionScope::Nothing
-    {
-        return None;
-    }
     let reason = match &report {
         NodeEncryption::Unable { reason } => reason.chars().take(REASON_LENGTH_MAX).collect(),
         NodeEncryption::Ready(key) => {
@@ -57,10 +51,5 @@ mod tests {
             stored("node a key=2\nnode b key=2"),
             Some(NodeEncryption::Unable { .. })
         ));
-    }
-
-    #[test]
-    fn older_managers_get_no_entry_that_they_would_refuse() {
-        assert_eq!(stored("node a key=1\nnode m manager version=0.1.0"), None);
     }
 }

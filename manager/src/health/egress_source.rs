@@ -1,20 +1,18 @@
-//! Pure: finds source addresses that are invalid, on no node, or unknown to a node's version.
+//! Pure: finds source addresses that are invalid, or on no node.
 //!
 //! Each node reports by itself that it has lost the address of a running container.
-
-use std::collections::BTreeSet;
 
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::labels::egress_source::{EgressSource, option_for, source_text};
 use swarmnet_model::labels::{EGRESS_PREFIX, EGRESS_SOURCE};
 use swarmnet_model::node::placement::Placement;
-use swarmnet_model::{Feature, FindingCode, Node, Service, Tables, Task, TaskState};
+use swarmnet_model::{FindingCode, Service, Tables, Task};
 
 use super::causes::{Detail, allowed_nodes};
 
 pub(super) fn findings(tables: &Tables) -> Vec<Finding> {
     let mut findings = Vec::new();
-    // Earlier versions have stored these labels and options without a check.
+    // Stored objects may have labels and options that a write would refuse.
     for spec in tables.kept_services().map(|service| &service.spec) {
         if let Err(error) = spec.labels.check(EGRESS_PREFIX) {
             let title = format!("service {}", spec.name);
@@ -30,41 +28,7 @@ pub(super) fn findings(tables: &Tables) -> Vec<Finding> {
             ));
         }
     }
-    for node in tables.nodes.values().filter(|node| !node.supports(Feature::EgressSources)) {
-        findings.extend(on_old_node(tables, node));
-    }
     findings
-}
-
-fn on_old_node(tables: &Tables, node: &Node) -> Vec<Finding> {
-    let mut affected = BTreeSet::new();
-    for task in tables.tasks.on(&node.id) {
-        let is_placed = task.is_live() && task.status.state >= TaskState::Assigned;
-        if is_placed && !tables.source_of_task(task).is_empty() {
-            affected.insert(format!("service {}", task.service_name));
-        }
-    }
-    for container in tables.attached.values().filter(|container| container.node_id == node.id) {
-        let attachments = container.attachments.iter();
-        let networks =
-            attachments.filter_map(|attachment| tables.networks.get(&attachment.network_id));
-        let source =
-            EgressSource::of_container(None, networks.map(|network| network.spec.as_source()));
-        if !source.is_empty() {
-            affected.insert(format!("container {}", container.name));
-        }
-    }
-    let host = node.hostname();
-    let finding = |name| {
-        Finding::warning(
-            FindingCode::EgressSourceIgnored,
-            host,
-            format!("this node is too old for the source address of {name}"),
-            "its connections leave from the node's default address",
-            &Feature::EgressSources.upgrade_advice(host),
-        )
-    };
-    affected.into_iter().map(finding).collect()
 }
 
 /// Returns a finding for a global service, if no node has its source address.
@@ -109,13 +73,11 @@ mod tests {
     use crate::world::World;
 
     #[test]
-    fn values_from_an_earlier_version_and_old_nodes_are_reported() {
+    fn invalid_stored_values_are_reported() {
         let mut world = World::given(
-            "node old version=0.4.0
-             network net 10.0.1.0/24
+            "network net 10.0.1.0/24
              service mail net=net
-             service typo swarmnet.egress.source=eth0
-             task mail.1 t1 old running",
+             service typo swarmnet.egress.source=eth0",
         );
         let mut network = world.network("net");
         network.spec.options.insert(HOST_IPV4_OPTION.to_owned(), "192.0.2.25".to_owned());
@@ -124,8 +86,7 @@ mod tests {
         let texts = Vec::from_iter(findings(&world.tables).into_iter().map(|finding| finding.what));
         expect![[r#"
             service typo: label swarmnet.egress.source: "eth0" is not a unicast address or prefix, such as 192.0.2.25 or 2001:db8::/64
-            network net: invalid value for com.docker.network.host_ipv6: 'none' is not a unicast IPv6 address
-            this node is too old for the source address of service mail"#]]
+            network net: invalid value for com.docker.network.host_ipv6: 'none' is not a unicast IPv6 address"#]]
         .assert_eq(&texts.join("\n"));
     }
 

@@ -13,13 +13,14 @@ use swarmnet_model::policy::labels;
 use swarmnet_model::policy::protection::losses;
 use swarmnet_model::policy::rules::full_names;
 use swarmnet_model::service::stack_of;
-use swarmnet_model::{Feature, NetworkId, Service, Tables, TaskState};
+use swarmnet_model::{NetworkId, Service, Tables};
 
 /// Full names of the services, stacks and standalone containers on each network.
 type Members<'t> = BTreeMap<&'t NetworkId, BTreeSet<String>>;
 
 pub(super) fn findings(tables: &Tables) -> Vec<Finding> {
-    let (members, mut findings) = (members(tables), on_old_nodes(tables));
+    let members = members(tables);
+    let mut findings = Vec::new();
     let stack_callers = tables.stack_callers();
     let is_on =
         |network, name: &str| members.get(network).is_some_and(|names| names.contains(name));
@@ -169,35 +170,4 @@ fn open_ports(tables: &Tables, service: &Service) -> Option<Finding> {
             &remedy,
         )
     })
-}
-
-fn on_old_nodes(tables: &Tables) -> Vec<Finding> {
-    let old = |id| tables.nodes.get(id).filter(|node| !node.supports(Feature::NetworkPolicy));
-    let tasks = tables
-        .tasks
-        .values()
-        .filter(|it| it.status.state == TaskState::Running && tables.has_policy(it));
-    let containers = tables
-        .attached
-        .values()
-        .filter(|it| it.attachments.iter().any(|on| tables.is_isolated(&on.network_id)));
-    let nodes: BTreeSet<_> = tasks
-        .filter_map(|it| it.node_id.as_ref())
-        .chain(containers.map(|it| &it.node_id))
-        .collect();
-    let what = "its swarmnet is too old for the network policy of its containers";
-    let remedy = Feature::NetworkPolicy.upgrade_advice("it");
-    nodes
-        .into_iter()
-        .filter_map(old)
-        .map(|node| {
-            Finding::fault(
-                FindingCode::PolicyOldNode,
-                node.hostname(),
-                what,
-                "they are not protected",
-                &remedy,
-            )
-        })
-        .collect()
 }

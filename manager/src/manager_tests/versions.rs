@@ -127,7 +127,8 @@ async fn an_older_manager_takes_nothing_that_it_would_lose() {
         json!({"vote": vote, "prev_log_id": null, "entries": [entry], "leader_commit": null});
     let payload = document::encode(&json!({"to": 1, "message": message}));
     let mut follower = RaftClient::new(host.tls.channel(&host.addr));
-    let refusal = follower.append_entries(RaftMessage { payload }).await.unwrap_err();
+    let answers = follower.replicate(tokio_stream::once(RaftMessage { payload })).await;
+    let refusal = answers.unwrap().into_inner().message().await.unwrap_err();
     assert_eq!(refusal.code(), tonic::Code::InvalidArgument);
     assert!(refusal.message().starts_with("an older swarmnet runs there"), "{refusal}");
     assert!(refusal.message().ends_with("wish_of_2030"), "{refusal}");
@@ -149,42 +150,15 @@ async fn an_older_manager_takes_nothing_that_it_would_lose() {
     host.kill().await;
 }
 
-/// A swarm of the first versions keeps its majority during a rolling upgrade: upgraded managers follow a leader of the
-/// old version.
-#[tokio::test(flavor = "multi_thread")]
-async fn managers_of_the_first_versions_are_followed() {
-    let cluster = cluster();
-    let mut host = Host::found(&cluster).await;
-    let mut newer = RaftClient::new(host.tls.channel(&host.addr));
-    // Messages of the first versions lack the receiver's id, and their entries have other names.
-    let vote = json!({"leader_id": {"term": 0, "node_id": 1}, "committed": true});
-    let change = json!({"SetNodeRole": {"id": "w1", "role": "worker"}});
-    let entry = json!({
-        "log_id": {"leader_id": {"term": 0, "node_id": 1}, "index": 99},
-        "payload": {"Normal": {"now": 1, "changes": [change]}},
-    });
-    let entries =
-        json!({"vote": vote, "prev_log_id": null, "entries": [entry], "leader_commit": null});
-    let request = RaftMessage { payload: document::encode(&entries) };
-    let answer = newer.append_entries(request).await.unwrap().into_inner().payload;
-    let answer: Value = document::decode("payload", &answer).unwrap();
-    assert!(answer["Ok"]["HigherVote"].is_object(), "it is only too late: {answer}");
-
-    let vote = json!({"leader_id": {"term": 0, "node_id": 1}, "committed": false});
-    let request = document::encode(&json!({"vote": vote, "last_log_id": null}));
-    let answer = newer.vote(RaftMessage { payload: request }).await.unwrap().into_inner().payload;
-    let answer: Value = document::decode("payload", &answer).unwrap();
-    assert_eq!(answer["Ok"]["vote_granted"], false, "{answer}");
-    host.kill().await;
-}
-
 #[test]
-fn managers_of_different_builds_take_a_data_path_address() {
-    let takes = |version: &str| {
-        let world = crate::world::World::given(&format!(
-            "node a manager\nnode b manager version={version}"
-        ));
-        world.tables.managers_support(swarmnet_model::Feature::DataPathAddr)
+fn a_feature_waits_for_all_managers() {
+    let require = |given: &str| {
+        let tables = crate::world::World::given(given).tables;
+        tables.require(swarmnet_model::Feature::RecordMigration).map_err(|error| error.message)
     };
-    assert_eq!(["0.2.0+git20261227074247", "0.1.0+git20261224014700"].map(takes), [true, false]);
+    assert_eq!(require("node a manager\nnode worker level=38"), Ok(()));
+    assert_eq!(
+        require("node a manager\nnode b manager down level=38").unwrap_err(),
+        "migrated records need swarmnet 0.6 or later on every manager: upgrade b"
+    );
 }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{
-    Availability, Constraint, DesiredState, Feature, GenericResource, IdSource, Node,
-    NodeDescription, NodeId, NodeState, Service, Tables, Task, TaskId, TaskState, Timestamp,
+    Availability, Constraint, DesiredState, GenericResource, IdSource, Node, NodeDescription,
+    NodeId, NodeState, Service, Tables, Task, TaskId, TaskState, Timestamp,
 };
 
 use crate::plan::Plan;
@@ -59,7 +59,6 @@ impl Enforcer {
                 self.dirty.insert(id);
             }
         }
-        plan.changes.extend(unprotected(tables));
         plan
     }
 
@@ -93,27 +92,6 @@ impl Enforcer {
             }
         }
     }
-}
-
-/// Rejects tasks with a network policy on nodes that do not enforce it, as after a downgrade.
-fn unprotected(tables: &Tables) -> Vec<Change> {
-    let is_old = |node: &Arc<Node>| !node.supports(Feature::NetworkPolicy);
-    if !tables.cluster.as_ref().is_some_and(|it| it.uses_policy)
-        || !tables.nodes.values().any(is_old)
-    {
-        return Vec::new();
-    }
-    let placed = tables
-        .tasks
-        .values()
-        .filter(|task| task.is_live() && task.status.state >= TaskState::Assigned);
-    let on_old = placed.filter(|task| {
-        task.node_id.as_ref().and_then(|id| tables.nodes.get(id)).is_some_and(is_old)
-    });
-    on_old
-        .filter(|task| tables.has_policy(task))
-        .map(|task| Change::RejectTask { id: task.id.clone() })
-        .collect()
 }
 
 /// Returns false for a prepared task, which takes over the resources of its predecessor later.

@@ -6,13 +6,11 @@ use std::fmt;
 use swarmnet_model::labels::egress_source::{EgressSource, source_text};
 use swarmnet_model::name::short_list;
 use swarmnet_model::node::placement::runs_on;
-use swarmnet_model::rules::service_labels::{has_container_options, is_same_container};
-use swarmnet_model::service::image_name::is_immutable;
+use swarmnet_model::rules::service_labels::is_same_container;
 use swarmnet_model::task::container::MountKind;
-use swarmnet_model::template::has_secret_variables;
 use swarmnet_model::{
-    Availability, Constraint, Feature, GenericResource, Node, NodeDescription, NodeState, Protocol,
-    Tables, Task, TaskReason,
+    Availability, Constraint, GenericResource, Node, NodeDescription, NodeState, Protocol, Tables,
+    Task, TaskReason,
 };
 
 use super::generic;
@@ -31,10 +29,8 @@ pub(super) enum NodeRefusal {
     Resources,
     Plugins,
     Encryption,
-    Ipv6,
     Constraints,
     Platform,
-    Version,
     Device,
     EgressSource,
     HostPort,
@@ -53,10 +49,8 @@ impl NodeRefusal {
             Self::Resources => format!("insufficient resources on {count}"),
             Self::Plugins => format!("missing plugin on {count}"),
             Self::Encryption => format!("no WireGuard on {count}"),
-            Self::Ipv6 => format!("swarmnet too old for IPv6 on {count}"),
             Self::Constraints => format!("scheduling constraints not satisfied on {count}"),
             Self::Platform => format!("unsupported platform on {count}"),
-            Self::Version => format!("swarmnet too old for this service on {count}"),
             Self::Device => format!("missing device on {count}"),
             Self::EgressSource => format!("missing source address on {count}"),
             Self::Volume => format!("local volume not on {count}"),
@@ -75,10 +69,8 @@ impl fmt::Display for NodeRefusal {
             Self::Resources => "insufficient resources",
             Self::Plugins => "missing plugin",
             Self::Encryption => "no WireGuard",
-            Self::Ipv6 => "swarmnet too old for IPv6",
             Self::Constraints => "scheduling constraints not satisfied",
             Self::Platform => "unsupported platform",
-            Self::Version => "swarmnet too old for this service",
             Self::Device => "missing device",
             Self::EgressSource => "missing source address",
             Self::Volume => "the local volume is on another node",
@@ -95,8 +87,6 @@ pub(super) struct TaskNeeds<'t> {
     volume_drivers: BTreeSet<&'t str>,
     named_ports: Vec<(Protocol, u16)>,
     encryption: bool,
-    ipv6: bool,
-    features: Vec<Feature>,
     devices: Vec<String>,
     egress_source: EgressSource,
     /// Nodes to which the present attempt is limited.
@@ -113,8 +103,6 @@ impl<'t> TaskNeeds<'t> {
             volume_drivers: volume_drivers(task).collect(),
             named_ports: named_ports(task).collect(),
             encryption: tables.needs_encryption(task),
-            ipv6: tables.is_on_dual_stack_network(task),
-            features: features(tables, task),
             devices: task.service_labels.options().needed_devices(),
             egress_source: tables.source_of_task(task),
             home,
@@ -174,9 +162,6 @@ impl<'t> TaskNeeds<'t> {
         if self.encryption && node.tunnel_key().is_none() {
             return Err(NodeRefusal::Encryption);
         }
-        if self.ipv6 && !node.supports(Feature::Ipv6Networks) {
-            return Err(NodeRefusal::Ipv6);
-        }
         if !self.constraints.iter().all(|constraint| constraint.matches(node)) {
             return Err(NodeRefusal::Constraints);
         }
@@ -185,9 +170,6 @@ impl<'t> TaskNeeds<'t> {
             || pushed.any(|contents| !contents.contains_key(node.architecture()))
         {
             return Err(NodeRefusal::Platform);
-        }
-        if !self.features.iter().all(|feature| node.supports(*feature)) {
-            return Err(NodeRefusal::Version);
         }
         if self.missing_device(node).is_some() {
             return Err(NodeRefusal::Device);
@@ -205,14 +187,6 @@ impl<'t> TaskNeeds<'t> {
             return Err(NodeRefusal::MaxReplicas);
         }
         Ok(GrantedResources { generic, ports })
-    }
-
-    /// Returns the versions with all features that the task needs on its node.
-    fn needed_version(&self) -> String {
-        let ipv6 = self.ipv6.then_some(Feature::Ipv6Networks);
-        let features = self.features.iter().copied().chain(ipv6);
-        let newest = features.max_by_key(|feature| feature.row().level);
-        newest.map(Feature::needed_version).unwrap_or_default()
     }
 
     fn missing_device(&self, node: &Node) -> Option<&String> {
@@ -268,8 +242,6 @@ impl<'t> TaskNeeds<'t> {
             NodeRefusal::Engine,
             NodeRefusal::Plugins,
             NodeRefusal::Encryption,
-            NodeRefusal::Ipv6,
-            NodeRefusal::Version,
             NodeRefusal::Device,
             NodeRefusal::EgressSource,
         ];
@@ -284,12 +256,9 @@ impl<'t> TaskNeeds<'t> {
         format!("{text}: {}", name_nodes(lacks).join("; "))
     }
 
-    /// Returns the words before the name of a node that lacks its engine, a version, a plugin, a
-    /// device, a source address or encryption.
+    /// Returns the words before the name of a node that lacks its engine, a plugin, a device, a
+    /// source address or encryption.
     fn lack(&self, node: &Node, refusal: NodeRefusal) -> String {
-        if matches!(refusal, NodeRefusal::Ipv6 | NodeRefusal::Version) {
-            return format!("{} is not on", self.needed_version());
-        }
         if !node.has_engine() {
             return "no answer from the engine of".to_owned();
         }
@@ -305,31 +274,6 @@ impl<'t> TaskNeeds<'t> {
             (None, None) => "no key yet on".to_owned(),
         }
     }
-}
-
-/// Returns the features that the task's container needs on its node.
-fn features(tables: &Tables, task: &Task) -> Vec<Feature> {
-    let is_mixed = !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty();
-    let options = has_container_options(task).then_some(Feature::ContainerOptions);
-    let of_labels = task.service_labels.report().features.iter().map(|(_, it)| *it);
-    let requests = of_labels.filter(|feature| {
-        matches!(feature, Feature::DeviceRequests | Feature::TaskApi | Feature::SecurityOptions)
-    });
-    let policy = tables.has_policy(task).then_some(Feature::NetworkPolicy);
-    let has_limit = tables.service_labels(task).options().limits_bandwidth();
-    let has_source = !tables.source_of_task(task).is_empty();
-    // An older node would run whatever the tag means there.
-    let has_pushed_tag = task.slot_facts.images.pushed.keys().any(|image| !is_immutable(image));
-    options
-        .into_iter()
-        .chain(has_pushed_tag.then_some(Feature::ImageRecords))
-        .chain(policy)
-        .chain(has_limit.then_some(Feature::BandwidthLimits))
-        .chain(has_source.then_some(Feature::EgressSources))
-        .chain(requests)
-        .chain(has_secret_variables(&task.spec.container).then_some(Feature::SecretVariables))
-        .chain(is_mixed.then_some(Feature::MixedNetworks))
-        .collect()
 }
 
 /// Lists each lack with the nodes concerned.

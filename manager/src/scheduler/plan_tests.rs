@@ -107,7 +107,7 @@ fn a_node_whose_engine_does_not_answer_gets_no_tasks() {
     .assert_eq(&world.step(plan));
 }
 
-/// A leader of an earlier version stores such a description when a daemon starts before its engine.
+/// Stored tables may have such a description, from a daemon that has started before its engine.
 #[test]
 fn unknown_facts_of_an_engine_end_no_wait_for_a_volume() {
     let planned = |placement: &str| {
@@ -645,24 +645,10 @@ fn tasks_of_an_encrypted_network_go_only_to_nodes_with_a_key() {
 }
 
 #[test]
-fn tasks_of_a_network_with_ipv6_avoid_older_nodes() {
-    check(
-        "node n1 version=0.1.0
-         network net 10.0.1.0/24 fd00::/64
-         service web net=net
-         task web.1 t1 - pending",
-        expect![[r#"
-            explain t1: : no suitable node (swarmnet too old for IPv6 on 1 node): swarmnet 0.2 or later is not on n1
-        "#]],
-    );
-}
-
-#[test]
 fn an_encrypted_ingress_network_holds_back_only_tasks_with_ports() {
     check(
         "node n1 key=unable
          node n2
-         node n3 version=0.1.0
          network ingress 10.0.0.0/24 encrypted
          service web publish=8080:80
          service job
@@ -670,7 +656,7 @@ fn an_encrypted_ingress_network_holds_back_only_tasks_with_ports() {
          task job.1 t2 - pending",
         expect![[r#"
             assign t2 to n1: scheduler assigned task to node
-            explain t1: : no suitable node (no WireGuard on 3 nodes): no encryption (its kernel has no WireGuard) on n1; no encryption (its swarmnet is too old) on n3; no key yet on n2
+            explain t1: : no suitable node (no WireGuard on 2 nodes): no encryption (its kernel has no WireGuard) on n1; no key yet on n2
         "#]],
     );
 }

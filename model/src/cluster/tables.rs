@@ -240,13 +240,6 @@ impl Tables {
         networks.any(|wanted| self.networks.get(&wanted.network_id).is_some_and(|n| n.encrypted))
     }
 
-    /// True if one of the task's networks has IPv6.
-    pub fn is_on_dual_stack_network(&self, task: &Task) -> bool {
-        let networks = task.spec.networks.iter();
-        let mut known = networks.filter_map(|wanted| self.networks.get(&wanted.network_id));
-        known.any(|network| network.subnet.ipv6.is_some())
-    }
-
     /// True if the task runs only on a node with an encrypted tunnel.
     pub fn needs_encryption(&self, task: &Task) -> bool {
         self.is_on_encrypted_network(task)

@@ -1,7 +1,6 @@
 //! Pure: the entries of the label `swarmnet.after`.
 
 use super::value::{entries, expect};
-use crate::feature::Feature;
 use crate::name::check_dns_name;
 
 /// Most services that one waits for: each is looked up whenever the scheduler plans for a waiting task.
@@ -40,12 +39,4 @@ fn dependency(entry: &str) -> Option<Dependency> {
     };
     check_dns_name(name).ok()?;
     Some(Dependency { name: name.to_owned(), condition })
-}
-
-pub(super) fn feature(dependencies: &[Dependency]) -> Feature {
-    if dependencies.iter().all(|dependency| dependency.condition == Condition::Ready) {
-        Feature::ServiceLabels
-    } else {
-        Feature::StartConditions
-    }
 }

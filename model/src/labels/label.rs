@@ -5,7 +5,6 @@ use std::fmt;
 use std::ops::Bound;
 
 use crate::error::CallError;
-use crate::feature::Feature;
 
 /// Text of the labels of an object.
 pub type Labels = BTreeMap<String, String>;
@@ -33,24 +32,19 @@ impl From<BadLabel> for CallError {
 /// Label whose value has the type `T`. After a final dot of the name, users write a network or a port.
 pub struct Label<T> {
     pub name: &'static str,
-    /// Reads the spelling that all versions with this label know, or says what is wrong.
+    /// Reads the usual spelling, or says what is wrong.
     pub(super) parse: fn(&str) -> Result<T, String>,
     /// Converts other spellings into that one.
     pub(super) respell: fn(&str) -> String,
-    /// Returns the feature that a value needs.
-    pub(super) feature: fn(&T) -> Option<Feature>,
     /// Example, effect, and section of the manual.
     pub help: [&'static str; 3],
 }
 
 impl<T> Label<T> {
-    /// Returns the value in a text, with the features that nodes need to read it alike.
-    pub(super) fn read(&self, text: &str) -> Result<(T, Vec<Feature>), String> {
-        let respelt =
-            |_| (self.parse)(&(self.respell)(text)).map(|it| (it, Some(Feature::LabelSpellings)));
-        let (value, spelling) = (self.parse)(text).map(|it| (it, None)).or_else(respelt)?;
-        let features = (self.feature)(&value).into_iter().chain(spelling).collect();
-        Ok((value, features))
+    /// Returns the value in a text. A text that is valid as written is not converted: a space in the name of an
+    /// AppArmor profile does not separate entries.
+    pub(super) fn read(&self, text: &str) -> Result<T, String> {
+        (self.parse)(text).or_else(|_| (self.parse)(&(self.respell)(text)))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Pure: the meaning of invalid labels, and what follows from several options of a service together.
 //!
-//! Managers refuse an invalid label, but another version may have stored one. It counts as absent, unless that
+//! Managers refuse an invalid label, but stored objects may have one. It counts as absent, unless that
 //! would open access or run a job: then it counts as the strictest value.
 
 use std::net::IpAddr;
@@ -15,7 +15,6 @@ use super::schedule::Schedule;
 use super::table::*;
 use super::value::NOBODY;
 use crate::clock::Timestamp;
-use crate::feature::Feature;
 use crate::gpu::GPU_DEVICE;
 use crate::labels::egress_source::EgressSource;
 
@@ -64,9 +63,6 @@ impl Options for NetworkOptions {
 
 impl Options for SwarmOptions {
     fn read(labels: &Labels, report: &mut LabelReport) -> Self {
-        if labels.contains_key(PUBLISH_DENY.name) {
-            report.features.push((PUBLISH_DENY.name.to_owned(), Feature::SwarmDenyList));
-        }
         Self::read_valid(labels, report)
     }
 }

@@ -8,7 +8,6 @@ use std::sync::{Arc, OnceLock};
 use serde::{Deserialize, Serialize};
 
 use super::label::{BadLabel, Label, Labels, with_prefix};
-use crate::feature::Feature;
 
 /// Typed options of one kind of object.
 pub trait Options: Sized {
@@ -20,8 +19,6 @@ pub trait Options: Sized {
 #[derive(Default)]
 pub struct LabelReport {
     pub faults: Vec<BadLabel>,
-    /// Features that the values need, each with its label.
-    pub features: Vec<(String, Feature)>,
 }
 
 impl LabelReport {
@@ -31,10 +28,7 @@ impl LabelReport {
     }
 
     fn read<T>(&mut self, label: &Label<T>, name: &str, text: &str) -> Option<T> {
-        let read = label.read(text).map_err(|reason| self.faults.push(BadLabel::new(name, reason)));
-        let (value, features) = read.ok()?;
-        self.features.extend(features.into_iter().map(|it| (name.to_owned(), it)));
-        Some(value)
+        label.read(text).map_err(|reason| self.faults.push(BadLabel::new(name, reason))).ok()
     }
 }
 

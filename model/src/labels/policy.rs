@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use ipnetwork::IpNetwork;
 
 use super::value::{entries, expect, one_of, prefix};
-use crate::feature::Feature;
 use crate::limits::{POLICY_ENTRIES_MAX, POLICY_RANGES_MAX};
 use crate::protocol::{PortRange, Protocol};
 use crate::spelling;
@@ -92,25 +91,17 @@ pub struct Entry {
     pub text: String,
     pub peer: Peer,
     pub ports: Ports,
-    /// True if the label needs [`Feature::PolicyNames`].
-    pub is_extended: bool,
 }
 
 impl Entry {
     pub(crate) fn new(text: &str, peer: Peer, ports: Ports) -> Self {
-        Self {
-            text: text.into(),
-            is_extended: matches!(peer, Peer::Anybody | Peer::Domain(_)),
-            peer,
-            ports,
-        }
+        Self { text: text.into(), peer, ports }
     }
 
     /// Reads further ports of the same peer, as in `api:80,443`.
     fn continued(&self, ports: &str) -> Option<Self> {
         let (peer, _) = self.text.rsplit_once(':').filter(|_| self.ports != Ports::default())?;
-        let entry = Self::new(&format!("{peer}:{ports}"), self.peer.clone(), Ports::parse(ports)?);
-        Some(Self { is_extended: true, ..entry })
+        Some(Self::new(&format!("{peer}:{ports}"), self.peer.clone(), Ports::parse(ports)?))
     }
 
     fn caller(text: &str) -> Option<Self> {
@@ -169,22 +160,13 @@ fn list(text: &str, parse: fn(&str) -> Option<Entry>, what: &str) -> Result<Vec<
         let entry = all.last().and_then(|last| last.continued(word)).or_else(|| parse(word));
         all.push(expect(entry, word, &expected)?);
     }
-    // Earlier versions count each port of a range as an entry.
+    // Ranges with few ports take few rules, however many there are.
     let lengths = || all.iter().map(|it| (it.ports.first..=it.ports.last).len());
     let is_long = lengths().sum::<usize>() > POLICY_ENTRIES_MAX;
     if is_long && lengths().filter(|ports| *ports > 1).count() > POLICY_RANGES_MAX {
         return Err(format!("at most {POLICY_RANGES_MAX} ranges of ports"));
     }
-    all.iter_mut().for_each(|entry| entry.is_extended |= is_long);
     Ok(all)
-}
-
-pub(super) fn feature(entries: &[Entry]) -> Feature {
-    if entries.iter().any(|it| it.is_extended) {
-        Feature::PolicyNames
-    } else {
-        Feature::NetworkPolicy
-    }
 }
 
 /// True for a DNS name that an entry can have. A single word or a final number would be a typing error.

@@ -45,11 +45,6 @@ impl Schedule {
             .map_or(text.into(), |it| EVERY.to_owned() + &spelling::duration(it))
     }
 
-    /// True if the schedule begins with `@every` or a time zone.
-    pub(super) fn has_prefix(&self) -> bool {
-        !matches!(self, Self::Cron(_, None))
-    }
-
     fn in_zone(text: &str, zone: Option<TimeZone>) -> Option<Self> {
         if let Some(period) = text.strip_prefix(EVERY) {
             return moment::duration(period.trim()).filter(|it| it.as_secs() > 0).map(Self::Every);

@@ -1,6 +1,6 @@
 //! Pure: the table of all labels that users write, and the options of each kind of object.
 //!
-//! Validation, version checks, warnings and `docs/reference/labels.md` follow from it.
+//! Validation, warnings and `docs/reference/labels.md` follow from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -19,7 +19,6 @@ use super::port_addresses::AddressesByPort;
 use super::schedule::{self, Schedule};
 use super::value::{self, FixedAddress};
 use crate::constraint::Constraint;
-use crate::feature::Feature::*;
 use crate::finding_code::FindingCode;
 use crate::labels::egress_source::EgressSource;
 use crate::locality::Locality;
@@ -33,9 +32,9 @@ pub const EGRESS_PREFIX: &str = "swarmnet.egress";
 pub const BANDWIDTH_PREFIX: &str = "swarmnet.bandwidth";
 
 macro_rules! labels {
-    ($($id:ident: $value:ty = $name:literal, $parse:expr, $respell:expr, $feature:expr, $help:expr;)+) => {
+    ($($id:ident: $value:ty = $name:literal, $parse:expr, $respell:expr, $help:expr;)+) => {
         $(pub const $id: Label<$value> =
-            Label { name: $name, parse: $parse, respell: $respell, feature: $feature, help: $help };)+
+            Label { name: $name, parse: $parse, respell: $respell, help: $help };)+
         #[cfg(test)]
         pub(super) const HELP: &[(&str, [&str; 3])] = &[$(($id.name, $id.help)),+];
     };
@@ -57,96 +56,83 @@ macro_rules! options {
     };
 }
 
-// The columns are the fields of `Label`. Short failover times and sticky volumes need no feature: users set them
-// before an upgrade, to keep the older version's behaviour.
+// The columns are the fields of `Label`.
 labels! {
     ADDRESS: FixedAddress = "swarmnet.address.", value::fixed_address, keyword,
-        |it| Some(if *it == FixedAddress::Keep { SlotAddresses } else { ContainerOptions }),
         ["10.0.95.200", "fixed VIP or task address on this network; with `keep`, each slot keeps its address", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
-    AFTER: Vec<Dependency> = "swarmnet.after", after::dependencies, list, |entries| Some(after::feature(entries)),
+    AFTER: Vec<Dependency> = "swarmnet.after", after::dependencies, list,
         ["migrate,db:healthy,queue:started", "tasks start after these services", "concepts/services.md#start-after-other-services"];
-    AFTER_TIMEOUT: Duration = "swarmnet.after.timeout", value::timeout, duration, |_| Some(ServiceLabels),
+    AFTER_TIMEOUT: Duration = "swarmnet.after.timeout", value::timeout, duration,
         ["30m", "maximum wait for these services", "concepts/services.md#start-after-other-services"];
-    API: () = "swarmnet.api", |text| value::one_of(text, [("read", ())]), keyword, |_| Some(TaskApi),
+    API: () = "swarmnet.api", |text| value::one_of(text, [("read", ())]), keyword,
         ["read", "tasks get a read-only Docker API, on any node", "concepts/task-api.md#a-read-only-api-for-tasks"];
-    BANDWIDTH_RECEIVE: Rate = "swarmnet.bandwidth.receive", Rate::parse, str::to_owned, |_| Some(BandwidthLimits),
+    BANDWIDTH_RECEIVE: Rate = "swarmnet.bandwidth.receive", Rate::parse, str::to_owned,
         ["10MB/s", "limits what each task receives", "concepts/networking.md#bandwidth-limits"];
-    BANDWIDTH_SEND: Rate = "swarmnet.bandwidth.send", Rate::parse, str::to_owned, |_| Some(BandwidthLimits),
+    BANDWIDTH_SEND: Rate = "swarmnet.bandwidth.send", Rate::parse, str::to_owned,
         ["50mbit", "limits what each task sends", "concepts/networking.md#bandwidth-limits"];
     DEVICES: Devices = "swarmnet.devices", Devices::parse, list,
-        |it| Some(if it.cdi_names.is_empty() { ContainerOptions } else { DeviceRequests }),
         ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
-    EGRESS_SOURCE: EgressSource = "swarmnet.egress.source", EgressSource::parse, list, |_| Some(EgressSources),
+    EGRESS_SOURCE: EgressSource = "swarmnet.egress.source", EgressSource::parse, list,
         ["192.0.2.25,2001:db8::/64", "node address from which tasks reach the outside", "concepts/networking.md#source-address-of-outgoing-connections"];
     FAILOVER_AFTER: Duration = "swarmnet.failover.after", value::failover_time, duration,
-        |it| (*it > Duration::from_secs(2)).then_some(FailoverDelay),
         ["2s", "time without heartbeats before a node's tasks are replaced", "concepts/operations.md#a-node-fails"];
     GPUS: GpuRequest = "swarmnet.gpus", GpuRequest::parse, list,
-        |it| Some(if it.capabilities.is_empty() { ContainerOptions } else { DeviceRequests }),
         ["all,capabilities=video", "as `docker run --gpus`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
-    IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword, |_| None,
+    IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword,
         ["true", "rejects changes to the data", "concepts/services.md#secrets-and-configs"];
-    DIRECT_ROUTING: bool = "swarmnet.network.direct-routing", value::switch, keyword, |_| None,
+    DIRECT_ROUTING: bool = "swarmnet.network.direct-routing", value::switch, keyword,
         ["true", "nodes on one Ethernet segment exchange traffic without VXLAN", "concepts/direct-routing.md#direct-routing"];
-    ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell, |it| Some(policy::feature(it)),
+    ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell,
         ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "concepts/policy.md#labels"];
-    EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)), |it| Some(policy::feature(it)),
+    EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)),
         ["10.1.0.0/16:5432,api.example.com:443", "external destinations that tasks may reach", "concepts/policy.md#labels"];
-    ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword, |_| Some(NetworkPolicy),
+    ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword,
         ["stacks", "isolates each stack or each service", "concepts/policy.md#labels"];
-    MODE: Mode = "swarmnet.policy.mode", Mode::parse, keyword, |_| Some(NetworkPolicy),
+    MODE: Mode = "swarmnet.policy.mode", Mode::parse, keyword,
         ["audit", "counts violations without blocking them", "concepts/policy.md#labels"];
-    EGRESS_MODE: Mode = "swarmnet.policy.mode.egress", Mode::parse, keyword, |_| Some(PolicyNames),
+    EGRESS_MODE: Mode = "swarmnet.policy.mode.egress", Mode::parse, keyword,
         ["audit", "the same, for egress only", "concepts/policy.md#labels"];
-    TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell, |it| Some(policy::feature(it)),
+    TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell,
         ["traefik", "callers allowed to reach the whole network", "concepts/policy.md#labels"];
-    PRIVILEGED: bool = "swarmnet.privileged", value::switch, keyword, |_| Some(ContainerOptions),
+    PRIVILEGED: bool = "swarmnet.privileged", value::switch, keyword,
         ["true", "as `docker run --privileged`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     PUBLISH_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address", value::prefixes, list,
-        |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
         ["10.20.0.0/16", "node addresses that serve published ports", "concepts/ports.md#who-may-reach-a-published-port"];
-    PORT_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address.", value::prefixes, list, |_| Some(PortAddresses),
+    PORT_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address.", value::prefixes, list,
         ["127.0.0.1", "the same, for one published port", "concepts/ports.md#addresses-for-one-port"];
     PUBLISH_ALLOW: Vec<IpNetwork> = "swarmnet.publish.allow", value::prefixes, list,
-        |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
         ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "concepts/ports.md#who-may-reach-a-published-port"];
-    PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list, |_| Some(DenyLists),
+    PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list,
         ["192.0.2.0/24", "clients blocked from published ports", "concepts/bans.md#a-fixed-list-on-all-nodes"];
     FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
-        |_| Some(Floating),
         ["10.20.20.200", "addresses for published ports that fail over between nodes", "concepts/floating.md#floating-addresses"];
     FLOATING_CONSTRAINTS: Vec<Constraint> = "swarmnet.publish.floating.constraints", value::constraints, |text| list(&joined_at(text, ["==", "!="])),
-        |_| None,
         ["node.labels.edge==true", "nodes that may hold these addresses", "concepts/floating.md#which-node-holds-the-address"];
     PUBLISH_PREFER: Locality = "swarmnet.publish.prefer", value::locality, value::respell_locality,
-        |it| it.node_label().and(Some(Locality)),
         ["local", "published ports prefer tasks on the same node, or in the same zone", "concepts/networking.md#locality"];
     PUBLISH_STICKY: () = "swarmnet.publish.sticky", |text| value::one_of(text, [("client", ())]), keyword,
-        |_| Some(ServiceLabels),
         ["client", "sticky sessions by client address", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
-    REBALANCE: bool = "swarmnet.rebalance", value::switch, keyword, |_| Some(ServiceLabels),
+    REBALANCE: bool = "swarmnet.rebalance", value::switch, keyword,
         ["true", "moves tasks to less loaded nodes", "concepts/services.md#rebalancing"];
-    SHARE_LOGINS: bool = "swarmnet.registry.share-logins", value::switch, keyword, |_| None,
+    SHARE_LOGINS: bool = "swarmnet.registry.share-logins", value::switch, keyword,
         ["true", "all services may use the newest login of a registry", "concepts/images.md#private-registries"];
-    RESERVED_ADDRESSES: BTreeSet<Ipv4Addr> = "swarmnet.reserved-addresses", |text| value::ipv4_addresses(&list(text)), list, |_| None,
+    RESERVED_ADDRESSES: BTreeSet<Ipv4Addr> = "swarmnet.reserved-addresses", |text| value::ipv4_addresses(&list(text)), list,
         ["10.0.95.2,10.0.95.3", "addresses that automatic allocation skips", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
     SCHEDULE: Schedule = "swarmnet.schedule", Schedule::parse, Schedule::respell,
-        |it| Some(if it.has_prefix() { SchedulePrefixes } else { ServiceLabels }),
         ["0 3 * * *", "runs a job on a cron schedule", "concepts/services.md#cron-jobs"];
-    TIMEZONE: TimeZone = "swarmnet.schedule.timezone", schedule::zone, keyword, |_| Some(ServiceLabels),
+    TIMEZONE: TimeZone = "swarmnet.schedule.timezone", schedule::zone, keyword,
         ["Europe/Berlin", "time zone of the schedule", "concepts/services.md#cron-jobs"];
-    SECURITY_OPT: Vec<String> = "swarmnet.security-opt", container::security_options, list, |_| Some(SecurityOptions),
+    SECURITY_OPT: Vec<String> = "swarmnet.security-opt", container::security_options, list,
         ["no-new-privileges,apparmor=unconfined", "as `docker run --security-opt`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
-    SHM_SIZE: i64 = "swarmnet.shm-size", container::size, keyword, |_| Some(ContainerOptions),
+    SHM_SIZE: i64 = "swarmnet.shm-size", container::size, keyword,
         ["1g", "as `docker run --shm-size`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
-    STATUS_IGNORE: BTreeSet<FindingCode> = "swarmnet.status.ignore", value::finding_codes, |text| list(&keyword(text)), |_| Some(AcknowledgedFindings),
+    STATUS_IGNORE: BTreeSet<FindingCode> = "swarmnet.status.ignore", value::finding_codes, |text| list(&keyword(text)),
         ["port-closed,unknown-name", "acknowledges these findings of `swarmnet status`", "reference/status.md#acknowledge-a-finding"];
-    UPDATE_DEADLINE: Duration = "swarmnet.update.deadline", value::deadline, duration, |_| None,
+    UPDATE_DEADLINE: Duration = "swarmnet.update.deadline", value::deadline, duration,
         ["2m", "time limit for a new task to start during an update", "concepts/services.md#failed-updates"];
     VIP_PREFER: Locality = "swarmnet.vip.prefer", |text| value::locality(text.trim()), value::respell_locality,
-        |_| Some(Locality),
         ["node.labels.zone", "the VIP prefers tasks on the caller's node, or in its zone", "concepts/networking.md#locality"];
-    STICKY_VOLUMES: bool = "swarmnet.volumes.sticky", value::switch, keyword, |_| None,
+    STICKY_VOLUMES: bool = "swarmnet.volumes.sticky", value::switch, keyword,
         ["true", "whether tasks wait for the node with their local volumes", "concepts/volumes.md"];
 }
 

@@ -6,8 +6,8 @@ use super::parsed::Options;
 use super::schedule::Schedule;
 use super::value::NOBODY;
 use super::*;
+use crate::Timestamp;
 use crate::labels::egress_source::EgressSource;
-use crate::{Feature, Timestamp};
 
 fn full(name: &str) -> String {
     if name == PORT_ADDRESS.name {
@@ -60,7 +60,7 @@ fn the_reference_has_every_label() {
 }
 
 #[test]
-fn values_are_read_as_people_type_them_once_all_nodes_can() {
+fn values_are_read_as_people_type_them() {
     for (name, typed, usual) in [
         (ALLOW.name, "Api:80/TCP\nproxy,", "Api:80/tcp, proxy"),
         (EGRESS.name, "Internet:443 10.0.0.0/8:53/UDP", "internet:443,10.0.0.0/8:53/udp"),
@@ -82,9 +82,6 @@ fn values_are_read_as_people_type_them_once_all_nodes_can() {
         let both = [typed, usual].map(|text| service(&[(name, text)]));
         assert_eq!(both.each_ref().map(|it| it.check(PREFIX)), [Ok(()), Ok(())]);
         assert_eq!(format!("{:?}", both[0].options()), format!("{:?}", both[1].options()));
-        let is_new =
-            both.map(|it| it.report().features.iter().any(|it| it.1 == Feature::LabelSpellings));
-        assert_eq!(is_new, [true, false], "{typed}");
     }
 }
 
@@ -116,11 +113,15 @@ fn a_stored_label_for_a_malformed_port_closes_the_ports() {
 }
 
 #[test]
-fn only_start_conditions_need_the_newer_level() {
-    let feature = |text: &str| service(&[(AFTER.name, text)]).report().features[0].1;
-    assert_eq!(feature("db,queue"), Feature::ServiceLabels);
-    assert_eq!(feature("db,queue:started"), Feature::StartConditions);
-    assert_eq!(feature("db:healthy"), Feature::StartConditions);
+fn a_value_that_is_valid_as_written_keeps_its_spaces() {
+    let labels = service(&[(SECURITY_OPT.name, "apparmor=my profile")]);
+    assert_eq!(labels.options().security_options, Some(vec!["apparmor=my profile".to_owned()]));
+}
+
+#[test]
+fn a_retired_code_leaves_the_other_codes_acknowledged() {
+    let labels = service(&[(STATUS_IGNORE.name, "policy-old-node,port-closed")]);
+    assert_eq!(labels.options().ignored_codes, Some([crate::FindingCode::PortClosed].into()));
 }
 
 #[test]

@@ -78,7 +78,7 @@ pub(super) fn finding_codes(text: &str) -> Result<BTreeSet<FindingCode>, String>
         };
         expect(code, entry, &expected)
     };
-    entries(text).map(parse).collect()
+    entries(text).filter(|entry| !FindingCode::RETIRED.contains(entry)).map(parse).collect()
 }
 
 pub(super) fn constraints(text: &str) -> Result<Vec<Constraint>, String> {

@@ -17,9 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
 use crate::extensions::Extensions;
-use crate::feature::Feature;
 use crate::feature::Level;
-use crate::gpu::{GPU_DEVICE, gpu_count};
 use crate::id::{KeyId, NodeId};
 use crate::labels::egress_source::SourceAddresses;
 use crate::limits::ROUTES_PER_NODE_MAX;
@@ -152,7 +150,6 @@ pub struct NodeVolumes {
     /// Local volumes without any file.
     pub empty: BTreeSet<String>,
     /// Volumes that the node has found empty after their last writer had stopped. `empty` may be older than a write.
-    /// Nodes before 0.5 report none.
     pub empty_after_stop: BTreeSet<String>,
     /// Volumes whose files are elsewhere: on a `device`, behind a link, or on a network file system.
     pub shared: BTreeSet<String>,
@@ -189,7 +186,7 @@ pub struct NodeDescription {
     pub memory_bytes: i64,
     /// Version of swarmnet, for `swarmnet status`, which warns of nodes with different versions.
     pub swarmnet_version: String,
-    /// Level of the node's program; `None` up to version 0.2.
+    /// Level of the node's program; a description without one counts as level 0.
     #[serde(skip)]
     pub level: Option<Level>,
     /// `None` while the engine does not answer.
@@ -216,7 +213,7 @@ pub struct NodeDescription {
     pub devices: BTreeMap<String, bool>,
     #[serde(skip)]
     pub egress_sources: SourceAddresses,
-    /// `None` for a version without floating addresses.
+    /// `None` until the node has described itself with these facts.
     #[serde(skip)]
     pub host_network: Option<HostNetwork>,
     #[serde(default, skip_serializing)]
@@ -305,7 +302,7 @@ pub struct Node {
 impl Node {
     /// True if a valid certificate with this key can belong to the node.
     pub fn may_have(&self, key: &KeyId) -> bool {
-        // Releases up to 0.1.0 forgot all keys when they restored a backup.
+        // Stored tables from a restored backup may have no keys at all.
         let is_open =
             self.keys.is_empty() || self.keys.iter().any(|known| known.as_str() == UNKNOWN_KEY);
         is_open || self.keys.contains(key)
@@ -346,11 +343,16 @@ impl Node {
         }
     }
 
+    /// Returns the reason why the node cannot encrypt; `None` if it can, or has yet to report.
+    pub fn encryption_blocker(&self) -> Option<&str> {
+        match self.description.as_ref()?.encryption.as_ref()? {
+            NodeEncryption::Unable { reason } => Some(reason),
+            NodeEncryption::Ready(_) => None,
+        }
+    }
+
     /// Returns whether the node has a device; `None` until the node has looked for the device.
     pub fn has_device(&self, device: &str) -> Option<bool> {
-        // Older nodes do not count their GPUs.
-        let is_uncounted = gpu_count(device).is_some() && !self.supports(Feature::DeviceRequests);
-        let device = if is_uncounted { GPU_DEVICE } else { device };
         self.description.as_ref()?.devices.get(device).copied()
     }
 

@@ -117,10 +117,4 @@ impl Tables {
     pub fn is_isolated(&self, network: &NetworkId) -> bool {
         self.networks.get(network).is_some_and(|it| it.spec.labels.options().isolate.is_some())
     }
-
-    /// True if the task may run only on a node that enforces network policy.
-    pub fn has_policy(&self, task: &Task) -> bool {
-        self.service_labels(task).options().restricts()
-            || task.spec.networks.iter().any(|it| self.is_isolated(&it.network_id))
-    }
 }

@@ -95,13 +95,8 @@ fn of_container<'l>(
     })
 }
 
-/// True if the task's container also serves for these labels. All versions compare the text.
+/// True if the task's container also serves for these labels. Their text is compared.
 pub fn is_same_container(task: &Task, labels: &ServiceLabels) -> bool {
     let lacks_interfaces = labels.options().needs_own_interfaces() && is_for_engine_bridge(task);
     !lacks_interfaces && of_container(&task.service_labels, task).eq(of_container(labels, task))
-}
-
-/// True if labels have gone into the task's container.
-pub fn has_container_options(task: &Task) -> bool {
-    of_container(&task.service_labels, task).next().is_some()
 }

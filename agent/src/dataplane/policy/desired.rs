@@ -153,12 +153,7 @@ fn add_rules(policy: &Policy, rules: &mut BTreeSet<Rule>) -> u64 {
 
 fn keys(entry: &Entry, policy: u64, is_egress: bool) -> impl Iterator<Item = Rule> {
     let Ports { protocol: proto, first, last } = entry.ports;
-    // During an upgrade, earlier programs read the rules of the labels that they know, and know no blocks.
-    let blocks: Vec<_> = match entry.is_extended {
-        true => port_blocks(first, last).collect(),
-        false => (first..=last).map(|port| (port, 0)).collect(),
-    };
-    blocks.into_iter().flat_map(move |(port, shift)| {
+    port_blocks(first, last).flat_map(move |(port, shift)| {
         let port = port.into();
         let named =
             |peer| vec![Rule::Peer(RuleKey { policy, peer, port, proto, shift, pad: [0; 4] })];

@@ -14,7 +14,7 @@ use swarmnet_docker_client::transport::tag_path;
 use swarmnet_model::name::short_list;
 use swarmnet_model::service::image_name::BUILT_IMAGES;
 use swarmnet_model::service::image_push::{FetchRequest, PushedContent};
-use swarmnet_model::{Feature, NodeId, NodeState};
+use swarmnet_model::{NodeId, NodeState};
 use tokio::time::timeout;
 use tokio_util::io::{ReaderStream, StreamReader};
 
@@ -51,11 +51,7 @@ pub(super) async fn bring(
         return Ok(());
     }
     let mut sources: Vec<_> = tables.nodes.values().collect();
-    sources.retain(|node| {
-        node.id != *target
-            && node.status.state != NodeState::Down
-            && node.supports(Feature::ImageRecords)
-    });
+    sources.retain(|node| node.id != *target && node.status.state != NodeState::Down);
     // This manager's own copy crosses the network only once.
     sources.sort_by_key(|node| {
         (other_node::is_other(app, &node.id), node.status.is_unreachable(), node.manager.is_none())

@@ -16,9 +16,9 @@ mod transfer;
 
 use std::time::Duration;
 
+use swarmnet_model::Call;
 use swarmnet_model::rules::service_images::pushed_tag;
 use swarmnet_model::service::image_push::ReleaseRequest;
-use swarmnet_model::{Call, Feature};
 use tokio::time::timeout;
 pub(super) use transfer::inspect;
 
@@ -30,11 +30,6 @@ const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) async fn release(mut x: Exchange) -> Answer {
     let ReleaseRequest { image } = x.typed_body().await?;
-    let tables = x.app.tables().await?;
-    // An older worker is no obstacle: a release is what lets it run the tag.
-    if !tables.managers_support(Feature::ImageRecords) {
-        tables.require(Feature::ImageRecords)?;
-    }
     x.app.ask(Call::ReleaseTag { image }).await?;
     reply::ok(&())
 }

@@ -16,7 +16,7 @@ use swarmnet_model::rules::service_images::pushed_tag;
 use swarmnet_model::service::image_push::{
     PushProgress, PushRequest, PushState, PushedContent, PushedImage,
 };
-use swarmnet_model::{Call, Feature, Node, NodeId, NodeState};
+use swarmnet_model::{Call, Node, NodeId, NodeState};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -67,17 +67,11 @@ pub(crate) async fn push(mut x: Exchange) -> Answer {
     reply::lines(poll_fn(move |context| received.poll_recv(context)))
 }
 
-/// Returns the id under which the managers know the image, or else the one that all nodes can verify.
+/// Returns the id under which the managers know the image, or else its own.
 fn content_id(tables: &Tables, image: &Image) -> String {
     let ids = image.content_ids();
     let mut recorded = copies::known(tables).into_keys().map(|pushed| pushed.content);
-    recorded.find(|content| ids.contains(content)).unwrap_or_else(|| {
-        if tables.require(Feature::PortableContentIds).is_ok() {
-            image.content_id()
-        } else {
-            image.content_id_of_0_4()
-        }
-    })
+    recorded.find(|content| ids.contains(content)).unwrap_or_else(|| image.content_id())
 }
 
 /// Adds `:latest`, because the engine would save all tags of a bare name.
@@ -125,15 +119,11 @@ impl Push {
         }
         iter(nodes).for_each_concurrent(NODES_AT_ONCE, |node| self.serve(node)).await;
         let tables = self.app.tables().await?;
-        let support = tables.require(Feature::ImageRecords);
-        // Beside older nodes, a push only copies the image, and fails if a record would contradict it.
         // A record of an image that all nodes must emulate would leave its tasks without a node.
         let has_native_node =
             tables.nodes.values().any(|node| node.architecture() == self.pushed.architecture);
-        let needs_record = (support.is_ok() && has_native_node)
-            || pushed_tag(&tables, &self.pushed.image).is_some();
+        let needs_record = has_native_node || pushed_tag(&tables, &self.pushed.image).is_some();
         if self.known.is_none() && needs_record {
-            support?;
             self.app.ask(Call::RecordPush(self.pushed.clone())).await?;
         }
         Ok(())
@@ -193,11 +183,7 @@ impl Push {
 
     /// Checks that a node has the content, and protects it from the next move of the tag.
     async fn keep(&self, node: &Node) -> Result<(), ApiError> {
-        let has_content = if node.supports(Feature::ImageRecords) {
-            keep_on(&self.app, &node.id, &self.pushed).await?
-        } else {
-            self.content_on(&node.id).await?.as_ref() == Some(&self.pushed.content)
-        };
+        let has_content = keep_on(&self.app, &node.id, &self.pushed).await?;
         has_content.then_some(()).ok_or_else(|| {
             ApiError::unavailable("the loaded image differs; has the tag changed meanwhile?")
         })

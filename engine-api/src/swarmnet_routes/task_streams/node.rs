@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::StatusCode;
 use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::limits::{CALL_TIMEOUT, TASK_STREAMS_PER_MANAGER_MAX};
-use swarmnet_model::{Feature, Node, RelayShare};
+use swarmnet_model::{Node, RelayShare};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
@@ -16,17 +16,12 @@ use crate::other_node;
 use crate::reply::Answer;
 use crate::stream::{ByteStream, copy, upgraded};
 
-/// Checks that this manager may and can request streams from a node.
+/// Checks that this manager may request streams from a node.
 pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
     let host = node.hostname();
     if other_node::is_other(app, &node.id) && !app.remote_containers {
         Err(ApiError::forbidden(format!(
             "the task is on {host}, and this node's option remote-containers is false"
-        )))
-    } else if !node.supports(Feature::TaskStreams) {
-        let advice = Feature::TaskStreams.upgrade_advice("it");
-        Err(ApiError::bad_request(format!(
-            "the task is on {host}, whose swarmnet is too old for this: {advice}"
         )))
     } else {
         Ok(())

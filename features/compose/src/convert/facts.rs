@@ -30,8 +30,6 @@ pub(crate) struct Facts {
     pub(crate) internal_networks: BTreeSet<String>,
     /// Nodes of other projects' containers that can read container labels, by network name.
     pub(crate) proxy_nodes: BTreeMap<String, BTreeSet<String>>,
-    pub(crate) lacks_start_conditions: bool,
-    pub(crate) port_addresses_refusal: Option<String>,
     /// Docker Compose 2 omits `create_host_path` if it is false, and later versions if it is true.
     pub(crate) omits_false_bind_option: bool,
 }

@@ -6,13 +6,12 @@ use swarmnet_model::labels::value::entries;
 use swarmnet_model::name::short_list;
 
 use super::document::{add_to_label, entry, remove, set_default, take, text};
-use super::facts::Facts;
 use super::ports::Published;
 use super::report::Report;
 use super::schema::{Port, Project, Service};
 use super::{resources, stack_key};
 
-pub(super) fn translate_dependencies(stack: &mut Value, project: &Project, facts: &Facts) {
+pub(super) fn translate_dependencies(stack: &mut Value, project: &Project) {
     let services = &project.services;
     for (key, given) in services.iter() {
         let service = entry(stack, &["services", key]);
@@ -22,7 +21,6 @@ pub(super) fn translate_dependencies(stack: &mut Value, project: &Project, facts
         // An optional dependency may belong to a disabled profile.
         for (name, dependency) in depends_on.iter().filter(|(name, _)| services.contains(name)) {
             let condition = match dependency.condition.as_str() {
-                _ if facts.lacks_start_conditions => "",
                 // Compose has no jobs, so such a file expects to wait for the end.
                 _ if services.get(name).is_some_and(Service::has_job_mode) => "",
                 "service_started" => ":started",

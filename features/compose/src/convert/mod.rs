@@ -99,7 +99,7 @@ pub(crate) fn convert(input: &Input, facts: &Facts) -> Conversion {
         report.refuse("services", "the project needs a name and at least one service");
     }
     let aliases = networks::added_aliases(project, facts);
-    lifecycle::translate_dependencies(&mut stack, project, facts);
+    lifecycle::translate_dependencies(&mut stack, project);
     lifecycle::drop_update_settings_of_jobs(&mut stack, project, &mut report);
     lifecycle::note_default_restarts(project, &mut report);
     networks::translate(&mut stack, project, &aliases, &mut report);
@@ -171,7 +171,7 @@ fn translate_service(
     proxies::name_port(service, given, &format!("{}-{}", stack_key(key), project.name), image);
     resources::translate(service, given, &path, report);
     let is_isolated = networks::is_isolated(project, given, facts);
-    let published = ports::translate(service, given, is_isolated, facts, &path, report);
+    let published = ports::translate(service, given, is_isolated, &path, report);
     mounts::translate(service, given, &path, report);
     networks::assign_fixed_addresses(service, given, published.ports, &path, report);
     let has_added_volumes = !anonymous_volumes::added_targets(key, given, facts).is_empty();

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use swarmnet_model::labels;
 
 use super::document::{add_to_label, entry, items, push, remove, take};
-use super::facts::Facts;
 use super::report::Report;
 use super::schema::{Port, Service};
 
@@ -25,7 +24,6 @@ pub(super) fn translate<'p>(
     service: &mut Value,
     given: &'p Service,
     is_isolated: bool,
-    facts: &Facts,
     path: &str,
     report: &mut Report,
 ) -> Published<'p> {
@@ -60,8 +58,6 @@ pub(super) fn translate<'p>(
             published.is_public = true;
         } else if by_addresses.len() == 1 {
             add_to_label(service, labels::PUBLISH_ADDRESS.name, addresses);
-        } else if let Some(reason) = &facts.port_addresses_refusal {
-            report.refuse(&format!("{path}.host_ip"), reason);
         } else if titles.iter().any(|title| title.starts_with(AUTOMATIC)) {
             report.refuse(
                 &format!("{path}.host_ip"),

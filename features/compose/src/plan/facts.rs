@@ -41,8 +41,6 @@ pub(crate) fn derive(
         container_names: container_names(project, observed),
         internal_networks: internal.map(|network| network.name.clone()).collect(),
         proxy_nodes: proxy_nodes(observed),
-        lacks_start_conditions: observed.inventory.lacks_start_conditions,
-        port_addresses_refusal: observed.inventory.port_addresses_refusal.clone(),
         omits_false_bind_option: observed.omits_false_bind_option,
         ..Facts::default()
     };

@@ -11,7 +11,7 @@ use swarmnet_model::name::shell_word;
 use swarmnet_model::reference::find_node_preferring_ready;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, VolumePass, size_text};
-use swarmnet_model::{CallError, Code, Feature, NodeId, Tables, VolumeCall, VolumeMove};
+use swarmnet_model::{CallError, Code, NodeId, Tables, VolumeCall, VolumeMove};
 
 use super::arrival::Arrival;
 use super::backup::{Client, await_restart, check_name, next_data};
@@ -25,7 +25,6 @@ const UNSPOOLED: &str = "so the tasks stay stopped until the whole archive has b
 
 /// Checks a request, and returns the node to export from.
 pub fn export_source(tables: &Tables, request: &ExportRequest) -> Result<NodeId, CallError> {
-    tables.require(Feature::VolumeMaintenance)?;
     if !request.force && tables.volume_records().is_in_doubt(&request.volume) {
         return Err(missing_data(&request.volume));
     }

@@ -11,7 +11,7 @@ use swarmnet_model::rules::service_volumes::unfinished_writers;
 use swarmnet_model::volume_move::{
     ImportPass, ImportRequest, IncomingCopy, Purpose, VolumeCommand, VolumePass,
 };
-use swarmnet_model::{Feature, Tables, VolumeCall, VolumeMove};
+use swarmnet_model::{Tables, VolumeCall, VolumeMove};
 use tokio::io::{AsyncRead, AsyncWrite, copy, sink, split};
 use tokio::time::timeout;
 
@@ -91,15 +91,7 @@ impl Import<'_> {
     }
 
     async fn check(&self, lock: &VolumeMove) -> Outcome {
-        let Self { operation, plan, client, .. } = self;
-        for (feature, check) in [
-            (Feature::VolumeRestores, "for an empty archive"),
-            (Feature::ImportChecks, "for an incremental archive"),
-        ] {
-            if let Some(warning) = operation.old_version_warning(&plan.target, feature, check) {
-                client.note(warning).await;
-            }
-        }
+        let Self { operation, plan, .. } = self;
         operation.check_target(lock, &plan.target).await?;
         if self.request.replace {
             operation.check_users(lock).await
@@ -185,12 +177,7 @@ impl Import<'_> {
                 .await;
         }
         operation.await_report(&VolumeMove { to: node.clone(), ..lock.clone() }).await?;
-        let commit = if operation.has_current_managers() {
-            VolumeCall::Import { lock: lock.id.clone(), node }
-        } else {
-            VolumeCall::Choose { volume: volume.clone(), node }
-        };
-        operation.call(commit).await?;
+        operation.call(VolumeCall::Import { lock: lock.id.clone(), node }).await?;
         if let Some(reason) = reason_to_stay_unused(&*operation.known()?, volume, &plan.target) {
             client.note(reason).await;
         }

@@ -4,7 +4,7 @@ use swarmnet_model::reference::{find_node, find_node_preferring_ready};
 use swarmnet_model::rules::local_volumes::{self, is_bound};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, unfinished_writers};
 use swarmnet_model::volume_move::ImportRequest;
-use swarmnet_model::{Availability, CallError, Feature, Node, NodeId, NodeState, Service, Tables};
+use swarmnet_model::{Availability, CallError, Node, NodeId, NodeState, Service, Tables};
 
 use super::backup::check_name;
 use super::error::MoveError;
@@ -12,10 +12,6 @@ use super::operation::Outcome;
 
 /// Checks a request, and returns the node to import to.
 pub fn import_target(tables: &Tables, request: &ImportRequest) -> Result<NodeId, CallError> {
-    tables.require(Feature::VolumeMaintenance)?;
-    if request.replace || request.strip_components.is_some() {
-        tables.require(Feature::VolumeRestores)?;
-    }
     check_name(&request.volume)?;
     Ok(find_node_preferring_ready(tables, &request.node)?.id.clone())
 }

@@ -123,19 +123,15 @@ impl Mover<'_> {
             if let Some(volume) = users::missing_shared_volume(&tables, moved, &task) {
                 return Err(MoveError::LacksVolume { task: name, host, volume });
             }
-            if self.plan.is_supported {
-                self.progress.say(format!("checking that {name} can start on {host}"));
-                let logins = self.operation.swarm.manager.registry_logins(&tables, user.service);
-                let check = TaskCheck { task, logins, root, pulls: !self.plan.request.dry_run };
-                let checked = self
-                    .operation
-                    .command::<()>(&moved.to, VolumeCommand::Check(Box::new(check)))
-                    .await;
-                checked.map_err(|cause| MoveError::CannotStart {
-                    task: name,
-                    cause: Box::new(cause),
-                })?;
-            }
+            self.progress.say(format!("checking that {name} can start on {host}"));
+            let logins = self.operation.swarm.manager.registry_logins(&tables, user.service);
+            let check = TaskCheck { task, logins, root, pulls: !self.plan.request.dry_run };
+            let checked = self
+                .operation
+                .command::<()>(&moved.to, VolumeCommand::Check(Box::new(check)))
+                .await;
+            checked
+                .map_err(|cause| MoveError::CannotStart { task: name, cause: Box::new(cause) })?;
         }
         Ok(facts)
     }
@@ -161,19 +157,13 @@ impl Mover<'_> {
 
     /// Moves `volume`, and those that its users write.
     async fn move_group(&self, moved: &VolumeMove, volume: &str, facts: &Facts) -> Outcome {
-        let Self { operation, progress, plan } = self;
+        let Self { operation, progress, .. } = self;
         let volumes = names(moved);
         let from = operation.host(&moved.from);
         let to = operation.host(&moved.to);
         let before = operation.known()?;
         let arrival = Arrival::expect(&before, moved);
-        let transfer = Transfer {
-            operation,
-            progress,
-            moved,
-            purpose: purpose(&before, moved),
-            skips_unchanged: plan.is_supported,
-        };
+        let transfer = Transfer { operation, progress, moved, purpose: purpose(&before, moved) };
         let copied =
             operation.under_lease(moved, progress.while_attached(transfer.run(facts))).await;
         let stopped_at = copied.as_ref().ok().copied();
@@ -193,7 +183,7 @@ impl Mover<'_> {
 
         match self.await_users(&arrival).await {
             Err(cause @ MoveError::StartFailed { has_any_run: false, .. })
-                if plan.is_supported && transfer.purpose == Purpose::Move =>
+                if transfer.purpose == Purpose::Move =>
             {
                 return Err(self.undo(moved, volume, &arrival, cause).await);
             }
@@ -210,7 +200,7 @@ impl Mover<'_> {
                 .for_each(|note| progress.say(note));
         }
         // The containers of the ended tasks would keep the user from removing the old copy.
-        for volume in moved.volumes.iter().filter(|_| plan.is_supported).cloned() {
+        for volume in moved.volumes.iter().cloned() {
             operation
                 .clean_up(&moved.from, VolumeCommand::Release { volume, removes_volume: false })
                 .await;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use swarmnet_model::limits::{CALL_TIMEOUT, VOLUME_MOVE_LEASE};
 use swarmnet_model::volume_move::{VolumeCommand, VolumeFacts, VolumePass};
 use swarmnet_model::{
-    CallError, Code, Feature, MoveId, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
+    CallError, Code, MoveId, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -101,9 +101,7 @@ impl<'a> Operation<'a> {
 
     /// Adds an event to the history. A failure does not undo what has happened, and so is only logged.
     pub(super) async fn report(&self, volume: &str, text: String) {
-        if self.has_current_managers()
-            && let Err(error) =
-                self.call(VolumeCall::Report { volume: volume.to_owned(), text }).await
+        if let Err(error) = self.call(VolumeCall::Report { volume: volume.to_owned(), text }).await
         {
             tracing::warn!(
                 %error,
@@ -111,11 +109,6 @@ impl<'a> Operation<'a> {
                 "cannot add an event to the history; the command continues without it"
             );
         }
-    }
-
-    /// False while a manager does not know the calls `Report` and `Import`.
-    pub(super) fn has_current_managers(&self) -> bool {
-        self.known().is_ok_and(|tables| tables.managers_support(Feature::VolumeRestores))
     }
 
     /// Sends a command whose failure leaves only something that `swarmnet volume prune` removes.

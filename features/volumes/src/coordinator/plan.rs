@@ -4,9 +4,7 @@ use swarmnet_model::reference::find_node_preferring_ready;
 use swarmnet_model::rules::local_volumes::{Affinity, affinity};
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{MoveRequest, Purpose};
-use swarmnet_model::{
-    Availability, CallError, Code, Feature, Node, NodeId, NodeState, Tables, VolumeMove,
-};
+use swarmnet_model::{Availability, CallError, Code, Node, NodeId, NodeState, Tables, VolumeMove};
 
 use super::error::invalid_request;
 use super::users;
@@ -18,8 +16,6 @@ pub struct MovePlan {
     /// Lines about the data that stays behind.
     pub(super) notes: Vec<String>,
     pub(super) request: MoveRequest,
-    /// False while a node has a version that only copies: without checks of tasks, and without a way back.
-    pub(super) is_supported: bool,
 }
 
 pub fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, CallError> {
@@ -39,8 +35,7 @@ pub fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, CallError
         Some(volume) => (vec![volume.clone()], notes_of_group(&all, volume, from)),
         None => all_volumes(tables, &all, from),
     };
-    let is_supported = tables.require(Feature::VolumeMaintenance).is_ok();
-    Ok(MovePlan { from: from.id.clone(), to, volumes, notes, request, is_supported })
+    Ok(MovePlan { from: from.id.clone(), to, volumes, notes, request })
 }
 
 fn notes_of_group(all: &ServiceVolumes<'_>, volume: &str, from: &Node) -> Vec<String> {

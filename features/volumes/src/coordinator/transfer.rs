@@ -26,8 +26,6 @@ pub(super) struct Transfer<'t> {
     pub(super) progress: &'t Progress,
     pub(super) moved: &'t VolumeMove,
     pub(super) purpose: Purpose,
-    /// False while a node has a version that always compares all files.
-    pub(super) skips_unchanged: bool,
 }
 
 impl Transfer<'_> {
@@ -116,9 +114,6 @@ impl Transfer<'_> {
     }
 
     async fn changes(&self, copy: &IncomingCopy) -> Outcome<Option<ChangedFiles>> {
-        if !self.skips_unchanged {
-            return Ok(None);
-        }
         self.operation
             .command(&self.moved.from, VolumeCommand::Changes { copy: copy.clone() })
             .await

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swarmnet_model::volume_move::VolumeCommand;
-use swarmnet_model::{Feature, MovePhase, NodeId, Task, VolumeCall, VolumeMove};
+use swarmnet_model::{MovePhase, NodeId, Task, VolumeCall, VolumeMove};
 use tokio::time::{Instant, sleep};
 
 use super::error::{Blocker, MoveError};
@@ -58,11 +58,7 @@ impl Operation<'_> {
         let mut stopping = users::of(&before, moved);
         stopping.retain(|user| !user.task.status.state.is_terminal());
         self.call(VolumeCall::Stop(moved.id.clone())).await?;
-        let mut warnings = BTreeSet::from_iter(self.old_version_warning(
-            &moved.from,
-            Feature::VolumeRestores,
-            "for files in anonymous volumes",
-        ));
+        let mut warnings = BTreeSet::new();
         self.wait(TASKS_TIMEOUT, |tables| {
             // An ended task may be deleted before the others have stopped.
             let tasks = stopping.iter().filter_map(|user| tables.tasks.get(&user.task.id));
@@ -75,19 +71,6 @@ impl Operation<'_> {
             self.await_no_writer(node, &moved.volumes).await?;
         }
         Ok(warnings)
-    }
-
-    /// During an upgrade, the commands keep working, but a node may lack a check.
-    pub(super) fn old_version_warning(
-        &self,
-        node: &NodeId,
-        feature: Feature,
-        check: &str,
-    ) -> Option<String> {
-        let is_current = self.known().ok()?.nodes.get(node)?.supports(feature);
-        (!is_current).then(|| {
-            format!("WARNING: the older swarmnet on {} does not check {check}", self.host(node))
-        })
     }
 
     /// Waits until no container writes the volumes. The managers may no longer know a task that is still stopping.

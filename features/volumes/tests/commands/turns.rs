@@ -188,7 +188,7 @@ async fn an_export_waits_for_tasks_that_the_next_command_keeps_stopped() {
     assert_eq!(cluster.writer(), Some("n1"));
 }
 
-/// Leader of version 0.4, whose calls race against each other. Two of three lose.
+/// Leader whose calls race against each other. Two of three lose.
 struct RacingLeader {
     cluster: Arc<Cluster>,
     calls: AtomicUsize,
