@@ -67,8 +67,6 @@ const CALL_DEADLINE: Duration = Duration::from_secs(10);
 const HEARTBEAT_DEADLINE: Duration = Duration::from_secs(2);
 /// Deadline for reports and descriptions, which are answered after Raft has committed them.
 const REPORT_DEADLINE: Duration = Duration::from_secs(30);
-/// Period in which a node with a data path address of its own repeats its description.
-const DATA_PATH_REPEAT: Duration = Duration::from_secs(60);
 /// Time from the start of a session to the first message.
 const FIRST_MESSAGE_DEADLINE: Duration = Duration::from_secs(30);
 /// Limits for the period that a manager may set for heartbeats.
@@ -436,11 +434,6 @@ impl SessionCalls {
                 described = present;
             }
             let changed = tokio::select! {
-                () = sleep(DATA_PATH_REPEAT), if self.daemon.data_path_addr.is_some() => {
-                    // While managers have several versions, they do not take the address.
-                    described.data_path_addr = None;
-                    Ok(())
-                }
                 changed = facts.changed() => changed,
                 changed = empty_volumes.changed() => changed,
                 changed = node_facts.routes.changed() => changed,
