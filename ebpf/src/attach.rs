@@ -134,7 +134,7 @@ impl Dataplane {
                 let info = sys::link_info(sys::obj_get(&pin)?.as_fd())?;
                 let program = match names.entry(info.prog_id) {
                     Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(new) => new.insert(sys::prog_info(info.prog_id)?.name()),
+                    Entry::Vacant(new) => new.insert(sys::prog_name(info.prog_id)?),
                 }
                 .clone();
                 let tcx = info.kind == sys::LINK_TCX;
@@ -187,7 +187,7 @@ impl Dataplane {
         if info.target == 0 {
             return unpin(pin);
         }
-        let name = sys::prog_info(info.prog_id)?.name();
+        let name = sys::prog_name(info.prog_id)?;
         match self.programs.get(&name) {
             Some(program) => update(&link, program.as_fd(), pin).map(drop),
             None => Ok(()),

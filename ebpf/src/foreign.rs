@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 use std::{fmt, io};
 
+use aya::programs::{ProgramError, ProgramInfo, SchedClassifier, TcAttachType};
+use aya::sys::SyscallError;
 use libc::{ETH_P_8021AD, ETH_P_8021Q, ETH_P_ALL, ETH_P_IP, ETH_P_IPV6, c_int};
 
 use crate::clsact::{self, Qdisc};
+use crate::features;
 use crate::program::{AttachMode, Hook};
-use crate::{features, sys};
 
 /// Filter or tcx program of another tool at the ingress of a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,18 +85,13 @@ pub fn obstacles(mode: AttachMode) -> io::Result<BTreeMap<u32, Obstacle>> {
 /// A missing device has none.
 ///
 /// # Errors
-/// The kernel refused a list.
+/// The kernel refused a list, or a tcx program was unloaded while it was read.
 pub fn ingress_filters(ifindex: u32) -> io::Result<Vec<ForeignFilter>> {
     let mut filters = Vec::new();
-    for id in tcx_program_ids(ifindex)? {
-        let name = match sys::prog_info(id) {
-            Ok(info) => info.name(),
-            // The program has been detached and unloaded since the query.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) => return Err(error),
-        };
+    for program in tcx_programs(ifindex)? {
+        let name = String::from_utf8_lossy(program.name()).into_owned();
         if Hook::of_program(&name).is_none() {
-            let name = if name.is_empty() { id.to_string() } else { name };
+            let name = if name.is_empty() { program.id().to_string() } else { name };
             filters.push(ForeignFilter::new(format!("tcx program {name}"), ETH_P_ALL));
         }
     }
@@ -108,15 +105,26 @@ pub fn ingress_filters(ifindex: u32) -> io::Result<Vec<ForeignFilter>> {
 }
 
 /// Returns the ids of all tcx programs at the ingress of a device, including ours. The kernel does
-/// not report changes of these, so a caller polls them with this single system call.
+/// not report changes of these, so a caller polls them.
 ///
 /// # Errors
-/// The kernel refused the query.
+/// The kernel refused the query, or a program was unloaded while it was read.
 pub fn tcx_program_ids(ifindex: u32) -> io::Result<Vec<u32>> {
+    Ok(tcx_programs(ifindex)?.iter().map(ProgramInfo::id).collect())
+}
+
+fn tcx_programs(ifindex: u32) -> io::Result<Vec<ProgramInfo>> {
     // The kernel has no tcx, or the device is gone or has no program.
     let is_absent = |code| matches!(code, libc::EINVAL | libc::ENODEV | libc::ENOENT);
-    match sys::tcx_ingress_programs(ifindex) {
-        Err(error) if error.raw_os_error().is_some_and(is_absent) => Ok(Vec::new()),
-        ids => ids,
+    match SchedClassifier::query_tcx(ifindex, TcAttachType::Ingress) {
+        Ok((_revision, programs)) => Ok(programs),
+        // ENOENT of a later call is about one program, and must not hide the others.
+        Err(ProgramError::SyscallError(SyscallError { call: "bpf_prog_query", io_error }))
+            if io_error.raw_os_error().is_some_and(is_absent) =>
+        {
+            Ok(Vec::new())
+        }
+        Err(ProgramError::SyscallError(error)) => Err(error.io_error),
+        Err(error) => Err(io::Error::other(error)),
     }
 }

@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use aya::programs::{
-    CgroupSock, CgroupSockAddr, Program, ProgramError, ProgramType, SchedClassifier,
+    CgroupSock, CgroupSockAddr, Program, ProgramError, ProgramInfo, ProgramType, SchedClassifier,
 };
 use aya::sys::{BpfHelper, is_helper_supported};
 use aya::{Ebpf, EbpfLoader};
@@ -27,7 +27,7 @@ use crate::map::{Ct, MapError, MapId, Maps, PolicyOpen};
 use crate::pin::{PinError, Pins};
 use crate::refusal::Refusal;
 use crate::sizes::TableSize;
-use crate::{features, shares, sys};
+use crate::{features, shares};
 
 /// The compiled object.
 pub static OBJECT: &[u8] = aya::include_bytes_aligned!(concat!(env!("OUT_DIR"), "/swarmnet.bpf.o"));
@@ -241,7 +241,7 @@ pub struct Dataplane {
     pub(crate) pins: Pins,
     pub(crate) mode: AttachMode,
     pub(crate) programs: BTreeMap<String, OwnedFd>,
-    /// Handles of aya, which only clsact needs.
+    /// Handles of aya.
     pub(crate) ebpf: Mutex<Ebpf>,
     other_sizes: Vec<(MapId, u32)>,
     _reports: Option<ReportReader>,
@@ -281,7 +281,7 @@ impl Dataplane {
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
         let mut ebpf = load_object(object, &pins, run_mode, &size)?;
         let programs = load_programs(object, &mut ebpf, |_| true)?;
-        if programs.values().any(is_unnamed) {
+        if ebpf.programs().any(|(_, program)| is_unnamed(program)) {
             return Err(DataplaneError::Unnamed);
         }
         let tables = Arc::new(KernelMaps::own(&pins, |map| {
@@ -330,11 +330,17 @@ impl Dataplane {
     /// `Refused` or `Program` if the kernel refuses it.
     pub fn load_for_trace(&mut self, hook: Hook) -> Result<(), DataplaneError> {
         let name = hook.program();
-        let ebpf = self.ebpf.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let ebpf = self.ebpf.get_mut().unwrap_or_else(PoisonError::into_inner);
         if !self.programs.contains_key(name) {
             self.programs.extend(load_programs(OBJECT, ebpf, |other| other == name)?);
         }
         Ok(())
+    }
+
+    /// Returns the kernel's description of a loaded program.
+    pub(crate) fn info(&self, name: &str) -> io::Result<ProgramInfo> {
+        let ebpf = self.ebpf.lock().unwrap_or_else(PoisonError::into_inner);
+        ebpf.program(name).ok_or(io::ErrorKind::NotFound)?.info().map_err(io::Error::other)
     }
 
     /// Returns the maps.
@@ -416,8 +422,8 @@ fn load_programs(
     Ok(programs)
 }
 
-fn is_unnamed(program: &OwnedFd) -> bool {
-    sys::prog_fd_info(program.as_fd()).is_ok_and(|info| info.name().is_empty())
+fn is_unnamed(program: &Program) -> bool {
+    program.info().is_ok_and(|info| info.name().is_empty())
 }
 
 fn load_error(program: &str, object: &[u8], error: ProgramError) -> DataplaneError {

@@ -72,7 +72,7 @@ impl Dataplane {
         for other in &others {
             let Some(link) = existing(&other.link(hook, ifname))? else { continue };
             let info = sys::link_info(link.as_fd())?;
-            if info.target == ifindex && sys::prog_info(info.prog_id)?.name() == hook.program() {
+            if info.target == ifindex && sys::prog_name(info.prog_id)? == hook.program() {
                 return Ok(Some(AttachKind::Tcx));
             }
         }
@@ -122,9 +122,7 @@ impl Dataplane {
         let listed = |e| attach_error("programs", "(listing)", e);
         for filter in clsact::list().map_err(listed)? {
             let Some(hook) = filter.hook() else { continue };
-            let program = self.programs.get(hook.program());
-            let own = program.map(|program| sys::prog_fd_info(program.as_fd())).transpose();
-            if own.map_err(listed)?.is_some_and(|own| own.id == filter.program_id) {
+            if self.info(hook.program()).map_err(listed)?.id() == filter.program_id {
                 continue;
             }
             // A device that has just been removed has no filter either.

@@ -76,15 +76,15 @@ impl Dataplane {
     /// # Errors
     /// The kernel does not describe a program.
     pub fn costs(&self) -> io::Result<Vec<ProgramSize>> {
-        let cost = |(name, program): (&String, &std::os::fd::OwnedFd)| {
-            let info = sys::prog_fd_info(program.as_fd())?;
+        let cost = |name: &String| {
+            let info = self.info(name)?;
             Ok(ProgramSize {
                 name: name.clone(),
-                checked: info.verified_insns,
-                bytes: info.xlated_len,
+                checked: info.verified_instruction_count().unwrap_or(0),
+                bytes: info.size_translated().unwrap_or(0),
             })
         };
-        self.programs.iter().map(cost).collect()
+        self.programs.keys().map(cost).collect()
     }
 
     /// Empties all maps of a preallocated data plane. Loading again would take the verifier far longer.

@@ -1,4 +1,5 @@
-//! System calls of bpf(2) that aya does not offer: map batches, links that outlive the process.
+//! System calls of bpf(2) that aya does not offer: map batches, links that outlive the process, and
+//! programs by their id.
 
 #![expect(unsafe_code, reason = "bpf(2) takes raw pointers")]
 
@@ -24,7 +25,6 @@ const OBJ_GET: u32 = 7;
 const PROG_GET_FD_BY_ID: u32 = 13;
 const MAP_GET_FD_BY_ID: u32 = 14;
 const OBJ_GET_INFO: u32 = 15;
-const PROG_QUERY: u32 = 16;
 const MAP_LOOKUP_BATCH: u32 = 24;
 const MAP_UPDATE_BATCH: u32 = 26;
 const LINK_CREATE: u32 = 28;
@@ -38,8 +38,6 @@ pub(crate) const LINK_TCX: u32 = 11;
 pub(crate) const TCX_INGRESS: u32 = 46;
 /// BPF_TCX_EGRESS.
 pub(crate) const TCX_EGRESS: u32 = 47;
-/// BPF_MPROG_MAX: most tcx programs on one side of a device.
-const TCX_PROGRAMS_MAX: u32 = 64;
 
 #[repr(C)]
 #[derive(Default)]
@@ -123,23 +121,6 @@ struct LinkUpdateAttr {
     old_prog_fd: u32,
 }
 
-/// The kernel writes `revision` whatever the size of the attribute, so no field may be left out.
-#[repr(C)]
-#[derive(Default)]
-struct QueryAttr {
-    target: u32,
-    attach_type: u32,
-    query_flags: u32,
-    attach_flags: u32,
-    prog_ids: u64,
-    count: u32,
-    pad: u32,
-    prog_attach_flags: u64,
-    link_ids: u64,
-    link_attach_flags: u64,
-    revision: u64,
-}
-
 /// Kernel's description of a map.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -172,30 +153,12 @@ impl LinkInfo {
     }
 }
 
-/// Kernel's description of a program.
+/// Kernel's description of a program, up to its name.
 #[repr(C)]
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ProgInfo {
-    kind: u32,
-    pub(crate) id: u32,
-    tag: u64,
-    jited_len: u32,
-    /// Size of the BPF code in bytes.
-    pub(crate) xlated_len: u32,
-    before_name: [u64; 5],
+#[derive(Default)]
+struct ProgInfo {
+    before_name: [u64; 8],
     name: [u8; 16],
-    after_name: [u64; 17],
-    /// Number of instructions that the verifier has processed (Linux 5.16, else 0).
-    pub(crate) verified_insns: u32,
-    pad: u32,
-}
-
-impl ProgInfo {
-    /// Returns the name that was given when the program was loaded, at most 15 characters.
-    pub(crate) fn name(&self) -> String {
-        let end = self.name.iter().position(|b| *b == 0).unwrap_or(self.name.len());
-        String::from_utf8_lossy(&self.name[..end]).into_owned()
-    }
 }
 
 fn addr(bytes: &[u8]) -> u64 {
@@ -379,30 +342,12 @@ pub(crate) fn link_info(link: BorrowedFd<'_>) -> io::Result<LinkInfo> {
     info(link)
 }
 
-/// Returns the kernel's description of the program with an id.
-pub(crate) fn prog_info(id: u32) -> io::Result<ProgInfo> {
+/// Returns the name with which the program with an id was loaded, at most 15 characters. aya finds an id only
+/// by opening every program of the machine.
+pub(crate) fn prog_name(id: u32) -> io::Result<String> {
     let prog = new_fd(PROG_GET_FD_BY_ID, &mut ObjGetAttr { id, ..Default::default() })?;
-    prog_fd_info(prog.as_fd())
-}
-
-/// Kernel's description of a program.
-pub(crate) fn prog_fd_info(prog: BorrowedFd<'_>) -> io::Result<ProgInfo> {
-    info(prog)
-}
-
-/// Returns the ids of the tcx programs at the ingress of a device.
-pub(crate) fn tcx_ingress_programs(ifindex: u32) -> io::Result<Vec<u32>> {
-    let mut ids = vec![0_u32; TCX_PROGRAMS_MAX as usize];
-    let mut attr = QueryAttr {
-        target: ifindex,
-        attach_type: TCX_INGRESS,
-        prog_ids: ids.as_mut_ptr() as u64,
-        count: TCX_PROGRAMS_MAX,
-        ..Default::default()
-    };
-    bpf(PROG_QUERY, &mut attr)?;
-    ids.truncate(attr.count as usize);
-    Ok(ids)
+    let ProgInfo { name, .. } = info(prog.as_fd())?;
+    Ok(String::from_utf8_lossy(&name).trim_end_matches('\0').to_owned())
 }
 
 /// Attaches a program; `target` is an interface index or the descriptor of a cgroup.

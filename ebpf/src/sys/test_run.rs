@@ -1,4 +1,5 @@
-//! System calls that run a program on a frame, and that load small programs for such runs.
+//! System calls that run a program on a frame, and that load small programs for such runs. aya's test
+//! runs cannot set [`TEST_RUN_CHECKSUM_COMPLETE`], and it loads programs only from object files.
 
 use std::io;
 use std::os::fd::{BorrowedFd, OwnedFd};
