@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::ArcSwap;
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
-use swarmnet_ebpf::abi::DNAT_ADDR;
+use swarmnet_ebpf::abi::{DNAT_ADDR, task_mac};
 use swarmnet_model::defaults::GATEWAY_POOL;
 use swarmnet_model::labels::egress_source::EgressSource;
 use swarmnet_model::{NetworkId, TaskId};
@@ -81,6 +81,27 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
+    /// Returns an endpoint with the MAC of its address. It has no VNI, index, sandbox or options yet.
+    pub fn new(network: NetworkKind, task: TaskId, address: Ipv4Network, mtu: u32) -> Self {
+        Self {
+            network,
+            task,
+            address,
+            vni: 0,
+            internal: false,
+            mac: task_mac(address.ip()),
+            mtu,
+            endpoint_index: 0,
+            sandbox: None,
+            resolver_prefix: None,
+            upstreams: Vec::new(),
+            has_net_admin: false,
+            encrypted: false,
+            ipv6_egress: false,
+            later_mtu: None,
+        }
+    }
+
     pub fn is_gateway(&self) -> bool {
         self.network == NetworkKind::Gateway
     }
@@ -332,22 +353,11 @@ mod tests {
     }
 
     fn endpoint(network: NetworkKind) -> Endpoint {
+        let address = "10.0.1.3/24".parse().unwrap();
         Endpoint {
-            network,
-            task: task("a"),
-            address: "10.0.1.3/24".parse().unwrap(),
             vni: 4097,
-            internal: false,
-            mac: [2, 66, 10, 0, 1, 3],
-            mtu: 1450,
             endpoint_index: 1,
-            sandbox: None,
-            resolver_prefix: None,
-            upstreams: Vec::new(),
-            has_net_admin: false,
-            encrypted: false,
-            ipv6_egress: false,
-            later_mtu: None,
+            ..Endpoint::new(network, task("a"), address, 1450)
         }
     }
 

@@ -143,22 +143,13 @@ impl World {
     fn endpoint(&self, network: &str, task: &TaskId, endpoint_index: u32) -> Endpoint {
         let id = NetworkId::from_text(network);
         let item = swarmnet_model::view::network(&self.view, &id);
+        let kind = item.map_or(NetworkKind::Gateway, |n| NetworkKind::Overlay(n.id.clone()));
         Endpoint {
-            network: item.map_or(NetworkKind::Gateway, |n| NetworkKind::Overlay(n.id.clone())),
-            task: task.clone(),
-            address: "10.0.0.1/32".parse().unwrap(),
             vni: item.map_or(0, |n| n.vni.get()),
             internal: item.is_some_and(|n| n.internal),
-            mac: [2, 0, 0, 0, 0, 1],
-            mtu: 1_450,
             endpoint_index,
             sandbox: Some(PathBuf::from("/run/sandbox")),
-            resolver_prefix: None,
-            upstreams: Vec::new(),
-            has_net_admin: false,
-            encrypted: false,
-            ipv6_egress: false,
-            later_mtu: None,
+            ..Endpoint::new(kind, task.clone(), "10.0.0.1/32".parse().unwrap(), 1_450)
         }
     }
 }

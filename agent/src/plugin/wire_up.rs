@@ -155,21 +155,15 @@ impl Plugin {
         let has_net_admin = option(NET_ADMIN_OPTION).is_some() || self.has_net_admin(&task);
         let ipv6_egress = self.ipv6_egress && kind == NetworkKind::Gateway;
         Ok(Endpoint {
-            network: kind,
-            task,
-            address,
             vni,
             internal,
             mac,
-            mtu,
-            endpoint_index: 0,
-            sandbox: None,
-            resolver_prefix: None,
             has_net_admin,
             upstreams: upstreams(option(UPSTREAMS_OPTION)),
             encrypted,
             ipv6_egress,
             later_mtu,
+            ..Endpoint::new(kind, task, address, mtu)
         })
     }
 
@@ -426,24 +420,8 @@ mod tests {
     use super::*;
 
     fn endpoint(network: NetworkKind, address: &str) -> Endpoint {
-        let address: Ipv4Network = address.parse().unwrap();
-        Endpoint {
-            network,
-            encrypted: false,
-            task: TaskId::from_text("t"),
-            address,
-            vni: 4097,
-            internal: false,
-            mac: task_mac(address.ip()),
-            mtu: 1450,
-            endpoint_index: 1,
-            sandbox: None,
-            resolver_prefix: None,
-            upstreams: Vec::new(),
-            has_net_admin: false,
-            ipv6_egress: false,
-            later_mtu: None,
-        }
+        let new = Endpoint::new(network, TaskId::from_text("t"), address.parse().unwrap(), 1450);
+        Endpoint { vni: 4097, endpoint_index: 1, ..new }
     }
 
     #[test]

@@ -23,22 +23,11 @@ fn task(name: &str, nameservers: &[&str]) -> Task {
 }
 
 fn endpoint(task: &str, endpoint_index: u32) -> Endpoint {
+    let address = "172.31.240.2/32".parse().unwrap();
     Endpoint {
-        network: NetworkKind::Gateway,
-        task: TaskId::from_text(task),
-        address: "172.31.240.2/32".parse().unwrap(),
-        vni: 0,
-        internal: false,
-        mac: [2, 0, 0, 0, 0, 1],
-        mtu: 1_450,
         endpoint_index,
         sandbox: Some(PathBuf::from(SANDBOX)),
-        resolver_prefix: None,
-        upstreams: Vec::new(),
-        has_net_admin: false,
-        encrypted: false,
-        ipv6_egress: false,
-        later_mtu: None,
+        ..Endpoint::new(NetworkKind::Gateway, TaskId::from_text(task), address, 1_450)
     }
 }
 

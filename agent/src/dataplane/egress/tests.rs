@@ -80,21 +80,9 @@ fn view(label: Option<&str>) -> NodeView {
 
 fn journal() -> Arc<EndpointJournal> {
     let gateway = Endpoint {
-        network: NetworkKind::Gateway,
-        task: task_id(),
-        address: GATEWAY.parse().unwrap(),
-        vni: 0,
-        internal: false,
-        mac: [0; 6],
-        mtu: 1_500,
         endpoint_index: 1,
         sandbox: Some("/sandbox".into()),
-        resolver_prefix: None,
-        upstreams: Vec::new(),
-        has_net_admin: false,
-        encrypted: false,
-        ipv6_egress: false,
-        later_mtu: None,
+        ..Endpoint::new(NetworkKind::Gateway, task_id(), GATEWAY.parse().unwrap(), 1_500)
     };
     let endpoints = [("gateway".to_owned(), gateway)].into();
     Arc::new(EndpointJournal { endpoints, ..EndpointJournal::default() })

@@ -127,22 +127,13 @@ impl World {
                 continue;
             };
             for network in bits(task.networks) {
+                let kind = NetworkKind::Overlay(network_id(network));
+                let address = address(network, 1, n).parse().unwrap();
                 let endpoint = Endpoint {
-                    network: NetworkKind::Overlay(network_id(network)),
-                    task: task_id(n),
-                    address: address(network, 1, n).parse().unwrap(),
                     vni: 4096 + u32::from(network),
-                    internal: false,
-                    mac: [2, 0x42, 10, network, 1, n],
-                    mtu: 1_450,
                     endpoint_index: u32::from(n) + 1,
                     sandbox: Some(PathBuf::from("/s")),
-                    resolver_prefix: None,
-                    upstreams: Vec::new(),
-                    has_net_admin: false,
-                    encrypted: false,
-                    ipv6_egress: false,
-                    later_mtu: None,
+                    ..Endpoint::new(kind, task_id(n), address, 1_450)
                 };
                 let id = format!("e{n}x{network}xxxx");
                 let name = device_names(&id, &endpoint).0;

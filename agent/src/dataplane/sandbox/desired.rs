@@ -201,22 +201,11 @@ mod tests {
 
     #[test]
     fn a_task_on_more_networks_than_the_socket_programs_look_at_is_left_to_the_packet_path() {
+        let address = "10.0.1.5/24".parse().unwrap();
         let endpoint = |network| Endpoint {
-            network,
-            task: TaskId::from_text("t"),
-            address: "10.0.1.5/24".parse().unwrap(),
             vni: 4096,
-            internal: false,
-            mac: [0; 6],
-            mtu: 1_450,
             endpoint_index: 1,
-            sandbox: None,
-            resolver_prefix: None,
-            upstreams: Vec::new(),
-            has_net_admin: false,
-            encrypted: false,
-            ipv6_egress: false,
-            later_mtu: None,
+            ..Endpoint::new(network, TaskId::from_text("t"), address, 1_450)
         };
         let of = |count| {
             let overlays =
