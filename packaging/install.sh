@@ -140,8 +140,7 @@ check_host() {
     [ ! -e /etc/systemd/system/swarmnet.service ] ||
         fail "/etc/systemd/system/swarmnet.service would hide the new unit; docs/reference/installation.md explains how to remove it"
     [ "$format" != tar ] || { has nft && has iptables; } || fail "install nftables and iptables first"
-    # Releases before 0.5.0 lack this file.
-    glibc=$(cat "$work/root/usr/share/doc/swarmnet/glibc-version" 2>/dev/null || echo 2.34)
+    glibc=$(cat "$work/root/usr/share/doc/swarmnet/glibc-version")
     "$work/root/usr/bin/swarmnet" version >/dev/null ||
         fail "swarmnet does not start here; it needs glibc $glibc or newer, and a TMPDIR without noexec"
     [ "$(printf '%s\n' "$installed" "$version" | sort -V | tail -n 1)" = "$version" ] || [ -n "$force" ] ||

@@ -6,7 +6,7 @@ use std::net::{self, Ipv4Addr};
 use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nix::sys::socket::{Shutdown, shutdown};
@@ -27,8 +27,6 @@ use crate::cli::output::plain;
 use crate::tcp::accept::accept;
 
 const ROUTE: &str = "POST /swarm/port/connect";
-/// Answer of a daemon before 0.5.
-const UNKNOWN_ROUTE: &str = "page not found";
 /// Connections that are being opened at a time: a node queues only a few orders.
 const OPENING_MAX: usize = 8;
 /// Connections at a time, with two descriptors each; further ones wait in the backlog.
@@ -36,12 +34,7 @@ const CONNECTIONS_MAX: usize = 500;
 
 pub(super) fn run(args: &ForwardArgs) -> anyhow::Result<()> {
     let request = ForwardRequest { target: args.service.clone(), port: args.ports.1 };
-    match ask_json::<Value>(&args.daemon.socket, ROUTE, &request) {
-        Err(error) if error.to_string() == UNKNOWN_ROUTE => {
-            bail!("this node's daemon is older than this command: upgrade and restart the daemon")
-        }
-        checked => checked?,
-    };
+    ask_json::<Value>(&args.daemon.socket, ROUTE, &request)?;
     let (runtime, opening) = (runtime()?, Semaphore::new(OPENING_MAX));
     let open = async || {
         let _turn = opening.acquire().await?;
