@@ -221,7 +221,6 @@ fn message(session: &str, update: &ViewUpdate) -> v1::SessionMessage {
         managers: vec![v1::Manager { node_id: "m1".into(), addr: "m1".into() }],
         view_update: document::encode(update),
         shared_changes: Default::default(),
-        whole_update: Vec::new(),
     }
 }
 

@@ -96,8 +96,7 @@ pub struct ContainerMount {
 pub struct ImageFacts {
     pub id: String,
     pub content: String,
-    /// All content ids that may be stored for the image. A node of version 0.4 sends none.
-    #[serde(default)]
+    /// All content ids that may be stored for the image.
     pub content_ids: BTreeSet<String>,
     pub repo_digests: Vec<String>,
     pub architecture: String,

@@ -76,7 +76,7 @@ pub(crate) async fn ask_about_tasks<T: DeserializeOwned>(
         let question = question(ids.clone());
         let answer = timeout(ANSWER_TIMEOUT, ask::<BTreeMap<TaskId, T>>(app, &node, &question));
         let answer = answer.await.ok().and_then(Result::ok);
-        (ids, answer.ok_or("the node does not respond, or runs a version before 0.5"))
+        (ids, answer.ok_or("the node does not respond"))
     };
     let mut answers = iter(by_node).map(ask_node).buffer_unordered(NODES_ASKED_AT_ONCE);
     let mut all = BTreeMap::new();

@@ -124,6 +124,7 @@ pub struct ImportPass {
     pub copy: IncomingCopy,
     #[serde(default)]
     pub strip_components: u32,
+    /// Sent as true, and never read. Without it, a node of the previous release sends no notes and does not wait.
     #[serde(default)]
     pub wants_notes: bool,
     #[serde(default)]

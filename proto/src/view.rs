@@ -40,12 +40,10 @@ impl Incoming {
             return Err(BadDocument::new("shared_changes", error));
         }
         self.packed.extend_from_slice(&message.shared_changes);
-        let SessionMessage { view_update, whole_update, .. } = message;
-        let own = if view_update.is_empty() { whole_update } else { view_update };
-        if own.is_empty() {
+        if message.view_update.is_empty() {
             return Ok(None);
         }
-        let mut update: ViewUpdate = decode("view_update", own)?;
+        let mut update: ViewUpdate = decode("view_update", &message.view_update)?;
         let packed = std::mem::take(&mut self.packed);
         if !packed.is_empty() {
             let shared: ViewUpdate = decode("shared_changes", &unpack(&packed)?)?;
@@ -95,9 +93,6 @@ mod tests {
             assert_eq!(incoming.take(&piece).unwrap(), None);
             assert_eq!(incoming.take(&last).unwrap().as_ref(), Some(&both));
         }
-        let whole = encode(&removal(ItemKey::Settings));
-        let old = SessionMessage { whole_update: whole, ..SessionMessage::default() };
-        assert_eq!(incoming.take(&old).unwrap(), Some(removal(ItemKey::Settings)));
         let error = incoming.take(&last).unwrap_err();
         assert_eq!(error.to_string(), "field shared_changes of the message is not valid");
     }

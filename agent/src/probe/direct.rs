@@ -43,7 +43,6 @@ impl Destination {
     /// Returns the reason why the agent allows no direct frames to this node.
     fn obstacle(&self) -> Option<Obstacle> {
         (self.entry.direct == 0).then(|| match self.entry.obstacle {
-            abi::OBSTACLE_OLDER_NODE => Obstacle::remote(Cause::OlderVersion),
             abi::OBSTACLE_IPV6 => Obstacle::local(Cause::Ipv6),
             abi::OBSTACLE_NAT => Obstacle::local(Cause::Nat),
             abi::OBSTACLE_NO_ETHERNET => Obstacle::local(Cause::NoEthernet),
@@ -184,8 +183,8 @@ mod tests {
 
     #[test]
     fn an_obstacle_of_the_agent_needs_no_probe() {
-        let maps = maps_with(Node { obstacle: abi::OBSTACLE_OLDER_NODE, ..Node::default() });
-        let expected = Obstacle::remote(Cause::OlderVersion);
+        let maps = maps_with(Node { obstacle: abi::OBSTACLE_NAT, ..Node::default() });
+        let expected = Obstacle::local(Cause::Nat);
         assert_eq!(obstacles(&maps, &[sample(&maps)]), [Some(expected)]);
     }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::view::tasks;
-use swarmnet_model::{NodeId, NodeView, Role};
+use swarmnet_model::{NodeId, NodeView};
 use swarmnet_proto::view::Incoming;
 use swarmnet_proto::{document, v1};
 use tokio::sync::mpsc;
@@ -53,9 +53,7 @@ impl SessionReader<'_> {
                 changed
             });
         }
-        // The first versions of swarmnet send only a role in this field.
-        let word = str::from_utf8(&message.certificate).ok().and_then(Role::from_word);
-        if !message.certificate.is_empty() && word.is_none() {
+        if !message.certificate.is_empty() {
             let command = Some(document::decode("certificate", &message.certificate)?);
             self.parts.certificate_command.send_if_modified(|known| {
                 let changed = *known != command;

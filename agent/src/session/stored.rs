@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use swarmnet_model::view::{Item, ItemKey, networks, tasks};
+use swarmnet_model::view::{Item, ItemKey};
 use swarmnet_model::{NodeId, NodeView, TaskId, TaskStatus};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -62,14 +62,6 @@ struct StoredView {
     items: Vec<(ItemKey, Item)>,
 }
 
-/// Stored form of a view with a network policy. An older version cannot read it, and so forwards nothing on overlays
-/// until the managers answer, who then stop the protected tasks.
-#[derive(Serialize)]
-struct StoredPolicyView<'n> {
-    node_id: &'n NodeId,
-    items_with_policy: Vec<(ItemKey, Item)>,
-}
-
 impl LocalState {
     pub fn new(state_dir: &Path) -> Self {
         Self { directory: state_dir.join("agent") }
@@ -108,12 +100,6 @@ impl LocalState {
     /// `Write`; the old file stays.
     pub fn write_view(&self, node_id: &NodeId, view: &NodeView) -> Result<(), LocalError> {
         let items = view.iter().map(|(key, item)| (key.clone(), without_secrets(item))).collect();
-        if tasks(view).any(|it| it.policy.options().restricts())
-            || networks(view).any(|it| it.shown.labels.options().isolate.is_some())
-        {
-            return self
-                .write("view.json", &StoredPolicyView { node_id, items_with_policy: items });
-        }
         self.write("view.json", &StoredView { node_id: node_id.clone(), items })
     }
 
@@ -236,7 +222,7 @@ fn without_secrets(item: &Item) -> Item {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
-    use swarmnet_model::view::AssignedTask;
+    use swarmnet_model::view::{AssignedTask, tasks};
     use swarmnet_model::{SecretText, TaskState, Timestamp};
 
     use super::*;
@@ -289,6 +275,16 @@ mod tests {
             assert!(tasks(&view).count() >= 4);
             assert!(local.statuses().unwrap().len() >= 4);
         }
+    }
+
+    #[test]
+    fn a_view_with_the_other_name_of_its_items_is_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let local = LocalState::new(directory.path());
+        let items = Vec::from_iter(view());
+        let stored = serde_json::json!({"node_id": "n1", "items_with_policy": items});
+        local.write("view.json", &stored).unwrap();
+        assert_eq!(local.view(&NodeId::from_text("n1")).unwrap(), view());
     }
 
     #[test]

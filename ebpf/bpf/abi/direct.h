@@ -46,7 +46,6 @@ enum direct_result {
 /* Reason why the agent does not let the programs try direct routing to a node. */
 enum direct_obstacle {
 	OBSTACLE_SETTING = 0,
-	OBSTACLE_OLDER_NODE = 1,
 	OBSTACLE_IPV6 = 2,
 	OBSTACLE_NAT = 3,
 	OBSTACLE_NO_ETHERNET = 4,

@@ -231,8 +231,8 @@ fn with_listener() -> (World, TcpListener) {
     (world, TcpListener::bind("[::]:80").unwrap())
 }
 
-/// Builds the error "port unreachable" that quotes a packet with its options.
-fn refusal_of_older_node(packet: &[u8]) -> Vec<u8> {
+/// Builds the error "port unreachable" that quotes a packet.
+fn refusal_of(packet: &[u8]) -> Vec<u8> {
     let mut icmp = [&[3, 3, 0, 0, 0, 0, 0, 0], packet].concat();
     let sum = checksum(&[&icmp]);
     icmp[2..4].copy_from_slice(&sum.to_be_bytes());
@@ -257,7 +257,15 @@ fn the_first_packets_introduce_a_client_to_the_node_of_its_task() {
     assert_eq!(run(&world, "up", &request("tcp 4000 > 30000 A")).unwrap()[14], 0x45, "no option");
 
     let datagram = run(&world, "up", &request("udp 4000 > 30000")).unwrap();
-    let error = run(&world, "net 1 2", &refusal_of_older_node(&datagram[14..])).unwrap();
+    // The task's node removes the option before the task sees the packet.
+    let mut delivered = [&datagram[14..34], &datagram[54..]].concat();
+    let length = u16::try_from(delivered.len()).unwrap();
+    delivered[0] = 0x45;
+    delivered[2..4].copy_from_slice(&length.to_be_bytes());
+    delivered[10..12].fill(0);
+    let sum = checksum(&[&delivered[..20]]);
+    delivered[10..12].copy_from_slice(&sum.to_be_bytes());
+    let error = run(&world, "net 1 2", &refusal_of(&delivered)).unwrap();
     assert_eq!(
         error[14..],
         packet6([HOST, CLIENT6], 63, ICMP6, &error[54..]),

@@ -39,7 +39,6 @@ pub(super) async fn of_taken_ports(
     }
     let question = &Question::PortOwners(ports);
     let ready = tables.nodes.values().filter(|node| node.status.state == NodeState::Ready);
-    // A node of an earlier version does not know the question.
     let answers = ready.map(|node| async move {
         Some((node.hostname(), ask::<Vec<PortOwner>>(app, &node.id, question).await.ok()?))
     });

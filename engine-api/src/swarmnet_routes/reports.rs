@@ -46,7 +46,7 @@ pub(crate) async fn stats(x: Exchange) -> Answer {
     reply::ok(&SwarmUsage { nodes, ..of_services })
 }
 
-/// Measures the hosts that respond. Older nodes do not know the question.
+/// Measures the hosts that respond.
 pub(crate) async fn node_usage(app: &App, tables: &Tables) -> Vec<NodeUsage> {
     let nodes = tables.nodes.values().cloned().collect();
     let mut answers = ask_each::<NodeUsage>(app, nodes, &Question::NodeUsage);

@@ -92,11 +92,8 @@ pub(crate) async fn export(mut x: Exchange) -> Answer {
     let request = x.typed_body().await?;
     let node = coordinator::export_source(&*x.app.tables().await?, &request)?;
     check_file_access(&x.app, &node)?;
-    let wants_notes = x.query.is_on("notes");
     let swarm = swarm(&x.app);
-    upgraded(x, move |client| {
-        coordinator::export(swarm, request, node, TokioIo::new(client), wants_notes)
-    })
+    upgraded(x, move |client| coordinator::export(swarm, request, node, TokioIo::new(client)))
 }
 
 pub(crate) async fn import(mut x: Exchange) -> Answer {
@@ -105,13 +102,8 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
     let node = coordinator::import_target(&tables, &request)?;
     check_file_access(&x.app, &node)?;
     let plan = coordinator::plan_import(&tables, &request, &node)?;
-    let wants_notes = x.query.is_on("notes");
-    // Only a note shows whether the client is still there after a wait, and still wants its data replaced.
-    let wait_limit = if wants_notes { VOLUME_WAIT_MAX } else { Duration::ZERO };
-    let swarm = Swarm { wait_limit, ..swarm(&x.app) };
-    upgraded(x, move |client| {
-        coordinator::import(swarm, request, plan, TokioIo::new(client), wants_notes)
-    })
+    let swarm = swarm(&x.app);
+    upgraded(x, move |client| coordinator::import(swarm, request, plan, TokioIo::new(client)))
 }
 
 pub(crate) async fn list_stale(x: Exchange) -> Answer {

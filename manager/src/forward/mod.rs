@@ -69,12 +69,11 @@ impl Control for ControlService {
             Ok(call) => call,
             Err(error) => return Ok(answer(&Err(newer_call(&error)))),
         };
-        let mut sent = SentCall::new(call, &mut OsIds);
-        // Managers of an older version send no id, and send each call once.
-        if !request.call_id.is_empty() {
-            sent.id = CallId::from_text(request.call_id);
-            sent.again_since = request.again_since.map(Version);
+        if request.call_id.is_empty() {
+            return Err(Status::invalid_argument("call_id: missing"));
         }
+        let id = CallId::from_text(request.call_id);
+        let sent = SentCall { id, call, again_since: request.again_since.map(Version) };
         let result = match self.group.leader() {
             Leader::Own => control::lead(&self.group, &self.store, &sent).await,
             Leader::Other(_) | Leader::Unknown => Err(CallError::no_leader()),

@@ -15,30 +15,19 @@ pub(super) struct LogPositions(BTreeMap<TaskId, Position>);
 #[derive(Debug)]
 struct Position {
     node: NodeId,
-    /// Newest time of a received line; unset if no line had a time.
+    /// Newest time of a received line.
     newest: Timestamp,
     /// Bytes received from the first line with that time on.
     received: usize,
     /// Bytes that the node's current transfer will still repeat.
     repeated: usize,
-    /// Time at which the last line arrived here.
-    arrival: Timestamp,
 }
 
 impl LogPositions {
     /// Returns the time after which each task of a node continues.
     pub(super) fn resume_times(&self, node: &NodeId) -> BTreeMap<TaskId, Timestamp> {
-        let time = |position: &Position| match position.newest {
-            Timestamp::UNSET => position.arrival,
-            Timestamp(nanoseconds) => Timestamp(nanoseconds.saturating_sub(1)),
-        };
+        let time = |position: &Position| Timestamp(position.newest.0.saturating_sub(1));
         self.on(node).map(|(task, position)| (task.clone(), time(position))).collect()
-    }
-
-    /// False if lines can be lost when the node continues. Nodes of 0.4 send the lines of a terminal
-    /// without a time, so such a log continues at the present.
-    pub(super) fn is_exact(&self, node: &NodeId) -> bool {
-        self.on(node).all(|(_, position)| position.newest != Timestamp::UNSET)
     }
 
     /// Notes that a node has begun a new transfer, from its [`Self::resume_times`].
@@ -49,18 +38,16 @@ impl LogPositions {
     }
 
     /// Returns the part of a line that the reader does not have yet.
-    pub(super) fn advance(&mut self, mut line: LogLine, now: Timestamp) -> Option<LogLine> {
+    pub(super) fn advance(&mut self, mut line: LogLine) -> Option<LogLine> {
+        if line.time == Timestamp::UNSET {
+            return Some(line);
+        }
         let position = self.0.entry(line.task_id.clone()).or_insert_with(|| Position {
             node: line.node_id.clone(),
             newest: Timestamp::UNSET,
             received: 0,
             repeated: 0,
-            arrival: now,
         });
-        position.arrival = now;
-        if line.time == Timestamp::UNSET {
-            return Some(line);
-        }
         if line.time > position.newest {
             position.newest = line.time;
             position.received = 0;
@@ -89,8 +76,6 @@ mod tests {
 
     use super::*;
 
-    const NOW: Timestamp = Timestamp(1_000);
-
     fn line(time: i64, text: &str) -> LogLine {
         LogLine {
             node_id: NodeId::from_text("n1"),
@@ -118,7 +103,7 @@ mod tests {
                     positions.rewind(&node);
                     for (time, text) in log.iter().skip_while(|(time, _)| is_old(*time)).take(count)
                     {
-                        let new = positions.advance(line(*time, text), NOW);
+                        let new = positions.advance(line(*time, text));
                         output.extend(new.into_iter().flat_map(|line| line.text));
                     }
                 }
@@ -127,19 +112,14 @@ mod tests {
                     "a\nbcd\ne\nf\n",
                     "{first} {second}"
                 );
-                assert!(positions.is_exact(&node));
             }
         }
     }
 
     #[test]
-    fn lines_without_a_time_continue_at_the_present() {
-        let node = NodeId::from_text("n1");
+    fn a_line_without_a_time_sets_no_position() {
         let mut positions = LogPositions::default();
-        positions.advance(line(0, "one\n"), NOW);
-        assert_eq!(positions.resume_times(&node), [(TaskId::from_text("t1"), NOW)].into());
-        assert!(!positions.is_exact(&node));
-        positions.rewind(&node);
-        assert_eq!(positions.advance(line(0, "two\n"), NOW), Some(line(0, "two\n")));
+        assert_eq!(positions.advance(line(0, "one\n")), Some(line(0, "one\n")));
+        assert_eq!(positions.resume_times(&NodeId::from_text("n1")), BTreeMap::new());
     }
 }

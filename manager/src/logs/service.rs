@@ -58,14 +58,8 @@ impl Logs for LogsService {
             .join(&first.subscription, &peer.node_id)
             .ok_or_else(|| Status::not_found("no client is waiting for these lines"))?;
         let (store, node) = (self.store.clone(), peer.node_id);
-        let incoming = PublishedLines {
-            sending: Some(sending),
-            batches,
-            store,
-            node,
-            granted: false,
-            announces_end: first.announces_end,
-        };
+        let incoming =
+            PublishedLines { sending: Some(sending), batches, store, node, granted: false };
         Ok(Response::new(Box::pin(unfold(incoming, |mut incoming| async move {
             let credit = incoming.next().await?;
             Some((credit, incoming))
@@ -82,8 +76,6 @@ struct PublishedLines {
     node: NodeId,
     /// True after the node has received the first credit.
     granted: bool,
-    /// True if the node marks its last message, so that any other end is an interruption.
-    announces_end: bool,
 }
 
 impl PublishedLines {
@@ -102,8 +94,9 @@ impl PublishedLines {
         };
         let batch = match message {
             Ok(Some(batch)) if !batch.end => batch,
-            Ok(None) if self.announces_end => return None,
-            Ok(Some(_) | None) => {
+            // The call of a stopping node may end without an error.
+            Ok(None) => return None,
+            Ok(Some(_)) => {
                 sending.complete();
                 return None;
             }

@@ -50,8 +50,6 @@ pub struct Subscription {
     /// Set if the reader wants only the newest lines.
     newest: Option<NewestLines>,
     positions: LogPositions,
-    /// Nodes that broke off and cannot continue at the same line.
-    interrupted: BTreeSet<NodeId>,
     due: Instant,
     finished: bool,
     /// Cancelled when this manager stops.
@@ -67,11 +65,9 @@ impl Subscription {
         stop: CancellationToken,
     ) -> Self {
         let tables = store.snapshot();
-        let tasks = || command.selector.tasks(&tables);
-        // Nodes of 0.4 send terminal output without times, so they could not resume after a line.
-        let commanded = command.options.tail != Some(0) && !tasks().any(|t| t.spec.container.tty);
+        let commanded = command.options.tail != Some(0);
         // The node of a single task selects the newest lines itself.
-        let several = tasks().nth(1).is_some();
+        let several = command.selector.tasks(&tables).nth(1).is_some();
         let options = &mut command.options;
         let then_follow = options.follow && commanded;
         options.follow &= !then_follow;
@@ -92,7 +88,6 @@ impl Subscription {
             command,
             last_tables: None,
             positions: LogPositions::default(),
-            interrupted: BTreeSet::new(),
             due: Instant::now(),
             finished: false,
             stop,
@@ -147,9 +142,7 @@ impl Subscription {
         let away = self.progress.away().map(|node| format!("node {node} is not available"));
         let failed = self.reading.failed();
         let failed = failed.iter().map(|node| format!("node {node} cannot read a task's log"));
-        let interrupted =
-            self.interrupted.iter().map(|node| format!("node {node} was interrupted"));
-        let reasons: Vec<String> = away.chain(failed).chain(interrupted).collect();
+        let reasons: Vec<String> = away.chain(failed).collect();
         if reasons.is_empty() {
             return None;
         }
@@ -224,8 +217,6 @@ impl Subscription {
         if plan.ask.is_empty() {
             return;
         }
-        let inexact = plan.ask.iter().filter(|node| !self.positions.is_exact(node));
-        self.interrupted.extend(inexact.cloned());
         let command = |node: &NodeId| {
             let resume = self.positions.resume_times(node);
             let mut command = LogCommand { resume, ..self.command.clone() };
@@ -239,12 +230,11 @@ impl Subscription {
     }
 
     fn put(&mut self, mut batch: LineBatch) {
-        let now = self.store.now();
         if batch.is_first {
             self.positions.rewind(&batch.node);
         }
         let lines = std::mem::take(&mut batch.lines).into_iter();
-        let new_lines = lines.filter_map(|line| self.positions.advance(line, now)).collect();
+        let new_lines = lines.filter_map(|line| self.positions.advance(line)).collect();
         self.merge.put(&batch.node, new_lines);
         self.batches.push(batch);
     }

@@ -147,7 +147,7 @@ async fn a_reader_on_a_follower_gets_the_lines_of_the_node() {
     assert_eq!(next(&mut stream).await.as_deref(), Some("one\n"));
     assert!(credit.message().await.unwrap().unwrap().bytes > 0, "room comes back when it is read");
     sender.send(line(&task, "two\n")).await.unwrap();
-    drop(sender);
+    sender.send(v1::LogBatch { end: true, ..v1::LogBatch::default() }).await.unwrap();
     assert_eq!(next(&mut stream).await.as_deref(), Some("two\n"));
     assert_eq!(next(&mut stream).await, None);
     scene.end().await;
@@ -158,12 +158,9 @@ async fn a_log_that_is_not_followed_is_complete_or_fails() {
     let mut scene = Scene::new().await;
     let task = scene.task().unwrap();
     let mut subscriptions = std::collections::BTreeSet::new();
-    for (time_ns, failure, expected_error) in [
-        (5, false, None),
-        (5, true, Some("incomplete log stream: node w1 cannot read a task's log")),
-        // A terminal's line from a node of 0.4.
-        (0, false, Some("incomplete log stream: node w1 was interrupted")),
-    ] {
+    for (failure, expected_error) in
+        [(false, None), (true, Some("incomplete log stream: node w1 cannot read a task's log"))]
+    {
         let mut stream = scene.read(false);
         // Commands for the previous reader may still arrive.
         let mut command = scene.asked(&mut stream).await;
@@ -171,7 +168,7 @@ async fn a_log_that_is_not_followed_is_complete_or_fails() {
             command = scene.asked(&mut stream).await;
         }
         let mut batch = line(&task, "one\n");
-        batch.lines[0].time_ns = time_ns;
+        batch.lines[0].time_ns = 5;
         batch.lines[0].failure = failure;
         let subscription = command.subscription;
         let first = v1::LogBatch { subscription, announces_end: true, ..v1::LogBatch::default() };

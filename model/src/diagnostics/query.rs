@@ -265,7 +265,7 @@ pub struct Walk {
     /// As in [`TraceStep`], for the last step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routing: Option<Routing>,
-    /// Set if the packet has reached a container of this node. A node before version 0.5 does not report it.
+    /// Set if the packet has reached a container of this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrival: Option<Arrival>,
     pub end: End,

@@ -22,7 +22,6 @@ pub enum Way {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
-    OlderVersion,
     Ipv6,
     Nat,
     Ipsec,
@@ -53,8 +52,7 @@ impl Cause {
     pub fn is_of_one_node(self) -> bool {
         matches!(
             self,
-            Self::OlderVersion
-                | Self::Ipv6
+            Self::Ipv6
                 | Self::Nat
                 | Self::Ipsec
                 | Self::KernelEncapsulation
@@ -66,7 +64,6 @@ impl Cause {
     /// Says what is the case on `node`; `other` is the node at the other end.
     fn sentence(self, node: &str, other: &str) -> String {
         match self {
-            Self::OlderVersion => format!("{node} runs a release without direct routing"),
             Self::Ipv6 => format!("{node} reaches the other nodes by IPv6"),
             Self::Nat => format!("no interface of {node} has its data path address, as behind NAT"),
             Self::Ipsec => format!("{node} has IPsec policies"),

@@ -36,11 +36,6 @@ pub enum Role {
 }
 
 impl Role {
-    /// Reads a word of [`Self::as_str`].
-    pub fn from_word(word: &str) -> Option<Self> {
-        [Self::Worker, Self::Manager].into_iter().find(|role| role.as_str() == word)
-    }
-
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Worker => "worker",

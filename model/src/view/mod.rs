@@ -83,7 +83,7 @@ pub struct Settings {
     /// As [`crate::Tables::stack_callers`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub stack_callers: BTreeSet<String>,
-    /// True once all nodes can choose backends by rendezvous hashing. Until then, all use Maglev tables.
+    /// Sent as true, and never read. Without it, a node of the previous release chooses other backends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_rendezvous: bool,
 }
@@ -107,7 +107,7 @@ pub struct Peer {
     /// the address over when the holder fails.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub floating: BTreeMap<IpAddr, bool>,
-    /// True if the swarm has direct routing turned on, and the node's program supports it.
+    /// True if the swarm has direct routing turned on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub routes_directly: bool,
 }
@@ -366,11 +366,6 @@ pub fn stack_callers(view: &NodeView) -> &BTreeSet<String> {
     } else {
         &NONE
     }
-}
-
-/// Returns whether published ports choose their backends by rendezvous hashing.
-pub fn uses_rendezvous(view: &NodeView) -> bool {
-    matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_rendezvous)
 }
 
 /// Returns the networks of a view.

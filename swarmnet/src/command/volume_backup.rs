@@ -27,7 +27,7 @@ async fn write_archive(socket: &Path, request: &ExportRequest) -> anyhow::Result
     let mut write = |data: &[u8]| {
         output.write_all(data).map_err(|error| anyhow!("the archive is incomplete: {error}"))
     };
-    let mut daemon = stream(socket, "POST /swarm/volumes/export?notes=1", request).await?;
+    let mut daemon = stream(socket, "POST /swarm/volumes/export", request).await?;
     if !request.stop {
         eprintln!(
             "WARNING: the copy may be inconsistent if a task writes to the volume meanwhile; --stop prevents that"
@@ -60,7 +60,7 @@ pub(super) fn import(socket: &Path, request: &ImportRequest) -> anyhow::Result<(
 
 async fn read_archive(socket: &Path, request: &ImportRequest) -> anyhow::Result<()> {
     let (from_daemon, to_daemon) =
-        split(stream(socket, "POST /swarm/volumes/import?notes=1", request).await?);
+        split(stream(socket, "POST /swarm/volumes/import", request).await?);
     let answer = tokio::select! {
         biased;
         answer = print_notes(from_daemon) => answer,

@@ -126,11 +126,11 @@ fn add_mesh(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
         // The nodes of a zone must agree on the backend of a client.
         let is_zone = matches!(service.publish.prefer, Some(Locality::Zone(_)));
         let local_slots = if is_zone {
-            mesh_slots(inputs, &near)
+            mesh_slots(&near)
         } else {
             rendezvous::slots(&near).unwrap_or_else(|| ids(&near))
         };
-        let mesh_slots = mesh_slots(inputs, active);
+        let mesh_slots = mesh_slots(active);
         let entry = ServiceEntry { mesh_slots, local_slots, ..ServiceEntry::default() };
         state.services.insert(*index, entry);
     }
@@ -158,10 +158,8 @@ fn ids(active: &[ActiveBackend<'_>]) -> Vec<u32> {
     active.iter().map(|active| active.id).collect()
 }
 
-fn mesh_slots(inputs: &Inputs, active: &[ActiveBackend<'_>]) -> Vec<u32> {
-    if let Some(slots) =
-        view::uses_rendezvous(&inputs.view).then(|| rendezvous::slots(active)).flatten()
-    {
+fn mesh_slots(active: &[ActiveBackend<'_>]) -> Vec<u32> {
+    if let Some(slots) = rendezvous::slots(active) {
         return slots;
     }
     let names: Vec<_> = active.iter().map(|active| active.task).collect();
@@ -190,7 +188,7 @@ fn add_host_ports(inputs: &Inputs, state: &mut State) {
             continue;
         }
         let node = &inputs.node_id;
-        let mesh_slots = mesh_slots(inputs, &[ActiveBackend { task: id, node, id: backend }]);
+        let mesh_slots = mesh_slots(&[ActiveBackend { task: id, node, id: backend }]);
         state.services.insert(*index, ServiceEntry { mesh_slots, ..ServiceEntry::default() });
     }
 }
@@ -335,7 +333,7 @@ mod tests {
         let held = |service, numbers: &mut Numbers| holds(view(Some(service), &tasks), numbers);
         assert_eq!(held(service(vec![], false), &mut numbers), "");
         expect![[r#"
-            service vip=0.0.0.0 slots=[] mesh=251
+            service vip=0.0.0.0 slots=[] mesh=2
             1 172.31.240.4 mesh on node 1 active"#]]
         .assert_eq(&held(service(vec![], true), &mut numbers));
         assert!(held(service(vip(), false), &mut numbers).contains("slots=[2]"));

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use swarmnet_model::difference::differences;
 use swarmnet_model::labels::ServiceLabels;
 use swarmnet_model::network::publish::PublishRules;
-use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy, uses_rendezvous};
+use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy};
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
@@ -225,9 +225,6 @@ impl SettledView {
     pub fn partial(&self, inputs: &Inputs, change: &ViewChange) -> Option<PartialInputs> {
         // The address of this node affects all entries.
         if self.inputs.node_id != inputs.node_id || change.peers.contains(&inputs.node_id) {
-            return None;
-        }
-        if uses_rendezvous(&self.inputs.view) != uses_rendezvous(&inputs.view) {
             return None;
         }
         let part = self.part(inputs, change);

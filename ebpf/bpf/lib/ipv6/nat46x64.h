@@ -151,39 +151,28 @@ static __noinline int error_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p,
 	return 0;
 }
 
-/* Returns the sum of the introduction that the ICMP error of an older node quotes. */
-static __noinline __u32 quoted_option_sum(struct __sk_buff *skb)
-{
-	__u8 option[INTRODUCTION_BYTES] __attribute__((aligned(4))) = {};
-
-	bpf_skb_load_bytes(skb, L3 + sizeof(struct error4), option, sizeof(option));
-	return sum_of(option, sizeof(option));
-}
-
 /* Turns the ICMP error `was` into ICMPv6, in reply to the addresses `to`; returns 0 or a drop reason. */
 static __noinline int error_to_ipv6(struct __sk_buff *skb, const struct error4 *was, const struct client6 *to)
 {
 	struct error6 *e = SCRATCH(SCRATCH_LEAF, struct error6);
-	__u32 option = was->quoted.ihl == INTRODUCTION_IHL ? INTRODUCTION_BYTES : 0;
 	__u32 mtu = bpf_ntohs(was->icmp.seq) + IPV6_GROWTH, old;
 
-	if (was->icmp.type != ICMP_UNREACH || (was->quoted.ihl != 5 && !option) ||
-	    was->ip.frag_off & bpf_htons(IP_MF | IP_OFFSET))
+	if (was->icmp.type != ICMP_UNREACH || was->quoted.ihl != 5 || was->ip.frag_off & bpf_htons(IP_MF | IP_OFFSET))
 		return DROP_NOT_FOR_IPV6;
 	if (!e)
 		return DROP_HELPER_FAILED;
 	__builtin_memset(e, 0, sizeof(*e));
 	e->ip.src = e->quoted.dst = to->dst;
 	e->ip.dst = e->quoted.src = to->src;
-	fill_ip6(&e->ip, &was->ip, NEXT_ICMP6, IPV6_GROWTH - option);
-	fill_ip6(&e->quoted, &was->quoted, was->quoted.protocol, -option);
+	fill_ip6(&e->ip, &was->ip, NEXT_ICMP6, IPV6_GROWTH);
+	fill_ip6(&e->quoted, &was->quoted, was->quoted.protocol, 0);
 	if (was->icmp.code == UNREACH_FRAG_NEEDED)
 		fill_too_big(&e->icmp, mtu);
 	else
 		fill_unreach6(&e->icmp, was->icmp.code == UNREACH_PORT ? UNREACH6_PORT : UNREACH6_ADDRESS);
-	old = sum_of(&was->icmp, sizeof(*was) - sizeof(was->ip)) + (option ? quoted_option_sum(skb) : 0);
+	old = sum_of(&was->icmp, sizeof(*was) - sizeof(was->ip));
 	e->icmp.check = fold(old + (__u16)~fold(pseudo_sum6(&e->ip) + sum_of(&e->icmp, sizeof(*e) - sizeof(e->ip))));
-	if (change_version(skb, bpf_htons(ETH_P_IPV6), IPV6_GROWTH - option) ||
+	if (change_version(skb, bpf_htons(ETH_P_IPV6), IPV6_GROWTH) ||
 	    bpf_skb_store_bytes(skb, L3, e, sizeof(*e), BPF_F_RECOMPUTE_CSUM))
 		return DROP_HELPER_FAILED;
 	return 0;

@@ -1,5 +1,5 @@
-//! One connection to a running task: in [`frames`] at `POST /swarm/port/connect`, and as plain bytes,
-//! which cannot show a cut, at `POST /swarm/port/forward`. Without an upgrade, only the request is checked.
+//! One connection to a running task, in [`frames`], at `POST /swarm/port/connect`. Without an upgrade, only the
+//! request is checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{frames, node, target};
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
+use crate::other_node;
 use crate::reply::{self, Answer};
 use crate::stream::{ByteStream, copy, upgraded};
 
@@ -21,35 +22,22 @@ use crate::stream::{ByteStream, copy, upgraded};
 const SUCCESSOR: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(250);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Format {
-    Plain,
-    Framed,
-}
-
 struct Connection {
     stream: Box<dyn ByteStream>,
-    format: Format,
+    /// True if the task's node does the framing. For its own tasks, this manager does it.
+    is_framed: bool,
     place: OwnedSemaphorePermit,
 }
 
-pub(crate) async fn answer(x: Exchange) -> Answer {
-    answer_in(x, Format::Plain).await
-}
-
-pub(crate) async fn answer_framed(x: Exchange) -> Answer {
-    answer_in(x, Format::Framed).await
-}
-
-async fn answer_in(mut x: Exchange, wanted: Format) -> Answer {
+pub(crate) async fn answer(mut x: Exchange) -> Answer {
     let request: ForwardRequest = x.typed_body().await?;
     if !x.request.headers().contains_key(UPGRADE) {
         choose(&x.app, &request.target).await?;
         return reply::empty(StatusCode::OK);
     }
     let began = Instant::now();
-    let Connection { stream, format, place } = loop {
-        match connect(&x.app, &request, wanted).await {
+    let Connection { stream, is_framed, place } = loop {
+        match connect(&x.app, &request).await {
             Err(error)
                 if error.status() == StatusCode::SERVICE_UNAVAILABLE
                     && began.elapsed() < SUCCESSOR =>
@@ -61,33 +49,23 @@ async fn answer_in(mut x: Exchange, wanted: Format) -> Answer {
     };
     upgraded(x, move |client| async move {
         let _place = place;
-        if format == wanted {
-            copy(client, stream).await
-        } else {
-            frames::serve(client, stream).await
-        }
+        if is_framed { copy(client, stream).await } else { frames::serve(client, stream).await }
     })
 }
 
-async fn connect(
-    app: &App,
-    request: &ForwardRequest,
-    wanted: Format,
-) -> Result<Connection, ApiError> {
+async fn connect(app: &App, request: &ForwardRequest) -> Result<Connection, ApiError> {
     let ForwardRequest { target, port } = request;
     let none = || ApiError::unavailable(format!("{target} has no running task"));
     let (task, node) = choose(app, target).await?.ok_or_else(none)?;
     let command = StreamCommand::Connect { task: task.clone(), port: *port };
-    let framed = match wanted {
-        Format::Framed => node::open_framed(app, &node, &command).await?,
-        Format::Plain => None,
-    };
-    let (format, (stream, place)) = match framed {
-        Some(opened) => (Format::Framed, opened),
-        None => (Format::Plain, node::open(app, &node, command).await?),
+    let is_framed = other_node::is_other(app, &node.id);
+    let (stream, place) = if is_framed {
+        node::open_framed(app, &node, &command).await?
+    } else {
+        node::open(app, &node, command).await?
     };
     tracing::info!(name = target, %task, %port, node = node.hostname(), "forwarding a connection");
-    Ok(Connection { stream, format, place })
+    Ok(Connection { stream, is_framed, place })
 }
 
 /// Returns the running task with the lowest slot, so that all connections of a client meet the same replica.

@@ -43,22 +43,14 @@ pub(super) async fn open(
     Ok((stream, place))
 }
 
-/// Like [`open`], for a connection in frames. Returns `None` if this manager has to do the framing:
-/// for its own tasks, and for nodes before 0.5, which lack the route.
+/// Like [`open`], for a connection in frames to a task of another node.
 pub(super) async fn open_framed(
     app: &App,
     node: &Node,
     command: &StreamCommand,
-) -> Result<Option<(Box<dyn ByteStream>, OwnedSemaphorePermit)>, ApiError> {
-    if !other_node::is_other(app, &node.id) {
-        return Ok(None);
-    }
+) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
     let place = reserve(app, node)?;
-    match request(app, node, "/swarm/task-connection", command).await {
-        Ok(stream) => Ok(Some((stream, place))),
-        Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(None),
-        Err(error) => Err(error),
-    }
+    Ok((request(app, node, "/swarm/task-connection", command).await?, place))
 }
 
 fn reserve(app: &App, node: &Node) -> Result<OwnedSemaphorePermit, ApiError> {

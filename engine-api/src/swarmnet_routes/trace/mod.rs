@@ -321,14 +321,7 @@ impl Tracer<'_> {
                 End::Tunnel { to, vni, frame, is_answer, encrypted } => {
                     (to, vni, frame, is_answer, encrypted)
                 }
-                End::Answered => {
-                    if self.arrival.is_none() {
-                        let reason =
-                            "a node before version 0.5 cannot check the address of the listener";
-                        self.trace.unchecked = Some(reason.to_owned());
-                    }
-                    return Ok(());
-                }
+                End::Answered => return Ok(()),
                 End::Host => {
                     self.add_step(&host, "leaves through the node's routes".to_owned());
                     self.trace.leaves = true;

@@ -22,15 +22,12 @@ impl Client {
     /// Returns the client, and the future that writes its frames until the client is finished.
     pub(super) fn new(
         mut output: impl AsyncWrite + Unpin,
-        wants_notes: bool,
     ) -> (Self, impl Future<Output = io::Result<()>>) {
         let (frames, mut queue) = mpsc::channel::<Frame>(1);
         let writing = async move {
             while let Some(frame) = queue.recv().await {
-                if wants_notes || !matches!(frame, Frame::Note(_)) {
-                    // A reader that hangs must not keep the writers stopped.
-                    timeout(STALL, frame.write(&mut output)).await??;
-                }
+                // A reader that hangs must not keep the writers stopped.
+                timeout(STALL, frame.write(&mut output)).await??;
             }
             Ok(())
         };

@@ -50,9 +50,8 @@ pub async fn export(
     request: ExportRequest,
     node: NodeId,
     stream: impl ByteStream,
-    wants_notes: bool,
 ) -> io::Result<()> {
-    let (client, writing) = Client::new(stream, wants_notes);
+    let (client, writing) = Client::new(stream);
     let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
     let working = async move {
         // A command that had the volume first may have moved it.

@@ -28,10 +28,9 @@ pub async fn import(
     request: ImportRequest,
     mut plan: ImportPlan,
     stream: impl ByteStream,
-    wants_notes: bool,
 ) -> io::Result<()> {
     let (mut input, output) = split(stream);
-    let (client, writing) = Client::new(output, wants_notes);
+    let (client, writing) = Client::new(output);
     let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
     let working = async {
         let node = plan.locked.clone();

@@ -100,10 +100,10 @@ pub(super) fn import(
         allows_missing_files: pass.allows_missing_files,
         root_ids,
     };
-    let report_wait = |waited| report_wait(pass, stream, waited);
+    let report_wait = |waited| report_wait(stream, waited);
     let extracted = extract(root, input, options, Memory { budget, report_wait: &report_wait });
     let mut output = FrameWriter(stream);
-    for note in extracted.iter().flatten().filter(|_| pass.wants_notes) {
+    for note in extracted.iter().flatten() {
         output.note(note)?;
     }
     output.finish(extracted.and_then(|_| sync(root)))?;
@@ -112,9 +112,9 @@ pub(super) fn import(
 }
 
 /// Tells the user that an import waits for memory. Fails if the wait is too long, or the manager has left.
-fn report_wait(pass: &ImportPass, stream: &UnixStream, waited: Duration) -> io::Result<()> {
+fn report_wait(stream: &UnixStream, waited: Duration) -> io::Result<()> {
     const REASON: &str = "other imports on the node use its memory for decompression";
-    if !pass.wants_notes || waited >= VOLUME_WAIT_MAX {
+    if waited >= VOLUME_WAIT_MAX {
         return Err(io::Error::other(format!("{REASON}: pipe the archive through `zstd -dc`")));
     }
     let minutes = (VOLUME_WAIT_MAX - waited).as_secs().div_ceil(60);

@@ -115,8 +115,7 @@ async fn writer_while_the_consumer_pauses(request: ExportRequest) -> Option<&'st
     let cluster = Cluster::with_database(None).await;
     fs::write(cluster.hosts["n1"].mountpoint(VOLUME).join("large"), vec![1; FILE_BYTES]).unwrap();
     let (mut client, server) = duplex(FRAME_BYTES_MAX);
-    let command =
-        coordinator::export(cluster.swarm(), request, cluster.node_of("n1"), server, true);
+    let command = coordinator::export(cluster.swarm(), request, cluster.node_of("n1"), server);
     let consumer = async {
         let coordinator::Frame::Data(mut archive) = coordinator::Frame::read(&mut client).await?
         else {

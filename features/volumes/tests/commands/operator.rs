@@ -109,7 +109,7 @@ impl Cluster {
     ) -> anyhow::Result<Vec<u8>> {
         let node = coordinator::export_source(&self.tables(), &request)?;
         let (client, server) = duplex(FRAME_BYTES_MAX);
-        let command = coordinator::export(self.swarm(), request, node, server, true);
+        let command = coordinator::export(self.swarm(), request, node, server);
         let mut archive = self.serve(command, receive(self, client)).await?;
         archive.extend(END_OF_ARCHIVE);
         Ok(archive)
@@ -154,7 +154,7 @@ impl Cluster {
         let (mut client, server) = duplex(FRAME_BYTES_MAX);
         Frame::Data(archive.to_vec()).write(&mut client).await?;
         Frame::Last(Ok(())).write(&mut client).await?;
-        let command = coordinator::import(self.swarm(), request, plan, server, true);
+        let command = coordinator::import(self.swarm(), request, plan, server);
         self.serve(command, receive(self, client)).await.map(drop)
     }
 

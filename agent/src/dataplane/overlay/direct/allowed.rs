@@ -38,9 +38,6 @@ impl<'a> DirectRouting<'a> {
         if let Some(obstacle) = self.obstacle {
             return Err(obstacle);
         }
-        if !peer.routes_directly {
-            return Err(abi::OBSTACLE_OLDER_NODE);
-        }
         let device = self.inputs.ways.get(&peer.addr).map(|route| route.ifindex);
         let device = device.filter(|index| self.ethernet_devices.contains(index));
         device.ok_or(abi::OBSTACLE_NO_ETHERNET)
@@ -213,12 +210,6 @@ mod tests {
         assert_eq!(
             device_after(|inputs| uplink(inputs).framing = Framing::Bare),
             Err(abi::OBSTACLE_NO_ETHERNET)
-        );
-        let older = testing::peer("other", 110);
-        let inputs = inputs_with([]);
-        assert_eq!(
-            DirectRouting::of(&inputs).device_towards(&older),
-            Err(abi::OBSTACLE_OLDER_NODE)
         );
     }
 
