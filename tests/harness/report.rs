@@ -23,7 +23,17 @@ pub fn append(file: &str, text: &str) {
     }
 }
 
-/// Returns the report's subfolder for the logs of a failure. The thread of a case has the case's name.
+/// Notes that the case of this thread depends on a page of the manual, for `tests/results.sh`.
+pub fn note_page(page: &str) {
+    append("pages.tsv", &format!("{}\t{page}\n", case_of_this_thread()));
+}
+
+/// Returns the report's subfolder for the logs of a failure.
 pub fn logs_of_this_thread() -> String {
-    format!("failed/{}", std::thread::current().name().unwrap_or("unnamed"))
+    format!("failed/{}", case_of_this_thread())
+}
+
+/// The thread of a case has the case's name.
+fn case_of_this_thread() -> String {
+    std::thread::current().name().unwrap_or("unnamed").to_owned()
 }

@@ -3,6 +3,7 @@
 use super::{MANUAL, WHO, await_filtered, await_status, run};
 use crate::lab::{Lab, assert_contains};
 use crate::platforms::products::swarmnet;
+use crate::support::console;
 
 /// Script of an authorization plugin that allows every request.
 const PLUGIN: &str = r#"mkdir -p /run/docker/plugins; cat >/run/plugin.conf <<'END'
@@ -27,7 +28,8 @@ pub(crate) fn names_the_chain_that_drops(lab: &Lab) {
         assert_contains(&trace(ends), &format!("✗ node02: {chain} drops it"));
     }
 
-    let rules = MANUAL.split_once("```nft\n").unwrap().1.split_once("```").unwrap().0;
+    let manual = console::read(MANUAL);
+    let rules = manual.split_once("```nft\n").unwrap().1.split_once("```").unwrap().0;
     nft(&format!("table inet own {{ chain f {{\n{rules}}}; }}"));
     super::await_no_faults(lab);
     lab.await_page("client", "http://node02:8080/");

@@ -5,6 +5,7 @@ use swarmnet_tests::harness::packages;
 use super::{page, reaches, run, start_whoami};
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
 use crate::mesh::ipv6::{CLIENT6, change_addresses};
+use crate::support::console;
 
 const ROUTER: &str = "--cap-add NET_ADMIN --sysctl net.ipv4.ip_forward=1";
 
@@ -84,9 +85,8 @@ pub(crate) fn carries_a_swarm(lab: &Lab) {
         connect(host);
         run(lab, host, "ip rule add pref 5270 lookup 52; docker swarm leave --force");
     }
-    let mut commands = include_str!("../../../docs/concepts/vpn.md")
-        .lines()
-        .filter(|line| line.starts_with("docker swarm "));
+    let manual = console::read("docs/concepts/vpn.md");
+    let mut commands = manual.lines().filter(|line| line.starts_with("docker swarm "));
     run(lab, "master", commands.next().unwrap());
     let join =
         commands.next().unwrap().replace("TOKEN", lab.docker("swarm join-token -q worker").trim());

@@ -5,22 +5,23 @@
 use std::cell::RefCell;
 
 use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
+use crate::support::console;
 
-const PAGES: &[(&str, &str)] = &[
-    ("README.md", include_str!("../../../README.md")),
-    ("docs/reference/installation.md", include_str!("../../../docs/reference/installation.md")),
-    ("docs/concepts/compose.md", include_str!("../../../docs/concepts/compose.md")),
-    ("docs/concepts/dns.md", include_str!("../../../docs/concepts/dns.md")),
-    ("docs/concepts/ipv6.md", include_str!("../../../docs/concepts/ipv6.md")),
-    ("docs/concepts/ports.md", include_str!("../../../docs/concepts/ports.md")),
-    ("docs/concepts/security.md", include_str!("../../../docs/concepts/security.md")),
-    ("docs/reference/migration.md", include_str!("../../../docs/reference/migration.md")),
-    ("docs/concepts/networking.md", include_str!("../../../docs/concepts/networking.md")),
-    ("docs/concepts/operations.md", include_str!("../../../docs/concepts/operations.md")),
-    ("docs/concepts/services.md", include_str!("../../../docs/concepts/services.md")),
-    ("docs/concepts/images.md", include_str!("../../../docs/concepts/images.md")),
-    ("docs/concepts/volumes.md", include_str!("../../../docs/concepts/volumes.md")),
-    ("docs/reference/status.md", include_str!("../../../docs/reference/status.md")),
+const PAGES: &[&str] = &[
+    "README.md",
+    "docs/reference/installation.md",
+    "docs/concepts/compose.md",
+    "docs/concepts/dns.md",
+    "docs/concepts/ipv6.md",
+    "docs/concepts/ports.md",
+    "docs/concepts/security.md",
+    "docs/reference/migration.md",
+    "docs/concepts/networking.md",
+    "docs/concepts/operations.md",
+    "docs/concepts/services.md",
+    "docs/concepts/images.md",
+    "docs/concepts/volumes.md",
+    "docs/reference/status.md",
 ];
 const ON_WHOLE_MACHINES: &str =
     concat!(include_str!("../../../vagrant/test.sh"), include_str!("../../../vagrant/setup.sh"));
@@ -41,13 +42,14 @@ const OWN_WORDS: &[(&str, &str)] = &[
 
 /// Returns the commands of all `sh` blocks, each with its page.
 fn blocks() -> impl Iterator<Item = (&'static str, String)> {
-    PAGES.iter().flat_map(|(page, text)| {
+    PAGES.iter().flat_map(|page| {
+        let text = console::read(page);
         let blocks = text.split("```sh\n").skip(1);
         let commands = |block: &str| {
             let lines = block.lines().take_while(|line| line.trim() != "```");
             lines.map(|line| line.trim_start().to_owned() + "\n").collect()
         };
-        blocks.map(move |block| (*page, commands(block)))
+        blocks.map(|block| (*page, commands(block))).collect::<Vec<_>>()
     })
 }
 

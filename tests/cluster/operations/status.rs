@@ -6,6 +6,7 @@ use serde_json::Value;
 use swarmnet_tests::harness::packages;
 
 use crate::lab::{Lab, Ran, binaries, wait_for};
+use crate::support::console;
 
 /// An operator at night waits no longer.
 const NAMED_WITHIN: Duration = Duration::from_secs(10);
@@ -106,7 +107,7 @@ fn run(lab: &Lab, line: &str) -> Ran {
 
 const FLAPPING: &str = "this node is flapping";
 /// Each of these stands in the documentation with what the status says.
-const PAGE: &str = include_str!("../../../docs/reference/findings.md");
+const PAGE: &str = "docs/reference/findings.md";
 
 /// Makes and mends each fault; the status must name it in time, and nothing else before and after it.
 fn assert_named(lab: &Lab, faults: &[Fault]) {
@@ -117,8 +118,9 @@ fn assert_named(lab: &Lab, faults: &[Fault]) {
     // The hosts of a lab have a name server that is not there.
     let [(hosts, silent)] = usual.as_slice() else { panic!("{usual:?}") };
     assert!(hosts.contains("node01") && silent.contains("no name server"), "{usual:?}");
+    let findings = console::read(PAGE);
     for Fault { make, mend, asked, host, says } in faults {
-        assert!(PAGE.contains(says), "docs/reference/findings.md lacks this message: {says}");
+        assert!(findings.contains(says), "{PAGE} lacks this message: {says}");
         // New managers need a moment until they vote, and those that come back until they take commands.
         make.lines().for_each(|line| wait_for(line, || run(lab, line).ok()));
         let made_at = Instant::now();

@@ -9,6 +9,7 @@
 use std::path::Path;
 
 use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::report;
 
 use crate::lab::{HOSTS, Lab, until};
 
@@ -64,7 +65,9 @@ pub(crate) fn follow_in_place(lab: &Lab, page: &str) {
     type_commands(lab, page, &read(page), Path::new(ROOT).join(page).parent().unwrap(), "");
 }
 
+/// Returns the text of a page. Cases read pages only here, so that the report knows which case an edit affects.
 pub(crate) fn read(page: &str) -> String {
+    report::note_page(page);
     std::fs::read_to_string(Path::new(ROOT).join(page)).unwrap()
 }
 

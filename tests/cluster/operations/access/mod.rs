@@ -3,20 +3,19 @@
 mod actors;
 pub(crate) mod leaks;
 
-use std::fs;
 use std::process::Child;
 
 use crate::lab::{Lab, SLEEPER, address, wait_for};
+use crate::support::console;
 use actors::{Actor, PROBE, REMOVED, WORKER};
 
-const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/concepts/security.md");
 /// Ports of the manager's optional listeners.
 const OPTIONS: [(&str, u16); 3] = [("ui-addr", 8443), ("tls-addr", 2376), ("metrics-addr", 9323)];
 /// Published ports, whose sockets only hold the numbers.
 const PLACEHOLDERS: [&str; 2] = ["8080/tcp", "8081/udp"];
 
 pub(crate) fn is_as_the_manual_says(lab: &Lab) {
-    let manual = fs::read_to_string(MANUAL).unwrap();
+    let manual = console::read("docs/concepts/security.md");
     let lines = manual.lines().skip_while(|line| !line.starts_with("| action |"));
     let table: Vec<&str> = lines.take_while(|line| line.starts_with('|')).collect();
     let mut server = set_up(lab);

@@ -1,16 +1,15 @@
 //! Deploys the examples of the manual, and looks at their tasks.
 
 use crate::lab::{Lab, assert_contains, until, wait_for};
+use crate::support::console;
 
-const PAGES: &str = concat!(
-    include_str!("../../../../docs/concepts/services.md"),
-    include_str!("../../../../docs/concepts/volumes.md")
-);
+const PAGES: [&str; 2] = ["docs/concepts/services.md", "docs/concepts/volumes.md"];
 
 /// Returns the code block that begins like this.
-pub(super) fn block(begins: &str) -> &'static str {
-    let at = PAGES.find(&format!("\n{begins}")).unwrap_or_else(|| panic!("no example {begins:?}"));
-    PAGES[at + 1..].split("```").next().unwrap()
+pub(super) fn block(begins: &str) -> String {
+    let text = PAGES.map(console::read).concat();
+    let at = text.find(&format!("\n{begins}")).unwrap_or_else(|| panic!("no example {begins:?}"));
+    text[at + 1..].split("```").next().unwrap().to_owned()
 }
 
 /// Deploys an example as the stack `shop`, with the lab's words in place of the reader's.
@@ -20,7 +19,7 @@ pub(super) fn deploy(lab: &Lab, file: &str, own_words: &[(&str, &str)]) {
         text.replace(from, to)
     };
     let stack = tempfile::NamedTempFile::new().unwrap();
-    let text = own_words.iter().fold(block(&format!("# {file}\n")).to_owned(), replace);
+    let text = own_words.iter().fold(block(&format!("# {file}\n")), replace);
     std::fs::write(stack.path(), text).unwrap();
     lab.docker(&format!("stack deploy --resolve-image never -c {} shop", stack.path().display()));
 }
