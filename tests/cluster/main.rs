@@ -26,24 +26,24 @@ use std::process::ExitCode;
 use swarmnet_tests::harness::lab;
 
 use network::{churn, datagrams, statements};
-use operations::{monitoring, screenshot, web_ui};
-use runner::case::Case;
+use operations::screenshot;
+use runner::case::{Area, area};
 use support::{faults_client, frames, names_client};
 
 /// Areas of `make test-full AREA=…`. Areas with long cases come first, so that all labs end together.
-const AREAS: &[(&str, &[Case])] = &[
-    ("differential", differential::CASES),
-    ("migration", migration::CASES),
-    ("volumes", volumes::CASES),
-    ("operations", operations::CASES),
-    ("raft", raft::CASES),
-    ("firewall", firewall::CASES),
-    ("outages", outages::CASES),
-    ("platforms", platforms::CASES),
-    ("engine", engine::CASES),
-    ("mesh", mesh::CASES),
-    ("network", network::CASES),
-    ("services", services::CASES),
+const AREAS: &[Area] = &[
+    area("differential", differential::CASES),
+    area("migration", migration::CASES),
+    area("volumes", volumes::CASES),
+    area("operations", operations::CASES),
+    area("raft", raft::CASES),
+    area("firewall", firewall::CASES).harsh(),
+    area("outages", outages::CASES).harsh(),
+    area("platforms", platforms::CASES),
+    area("engine", engine::CASES),
+    area("mesh", mesh::CASES).harsh(),
+    area("network", network::CASES).harsh(),
+    area("services", services::CASES),
 ];
 
 fn main() -> ExitCode {
@@ -61,11 +61,7 @@ fn main() -> ExitCode {
         Some((first, rest)) if first == names_client::FLOOD => names_client::flood(rest),
         Some((first, rest)) if first == faults_client::VERB => faults_client::run(rest),
         Some((first, _)) if first == differential::VERB => differential::with_ipvs(),
-        Some((first, _)) if first == web_ui::VERB => web_ui::run(),
-        Some((first, _)) if first == monitoring::large_web_ui::VERB => {
-            monitoring::large_web_ui::read()
-        }
-        Some((first, rest)) if first == screenshot::VERB => screenshot::run(rest),
+        Some((first, _)) if first == screenshot::VERB => screenshot::run(),
         Some((first, rest)) if first == "probe" => churn::probe(rest),
         _ => runner::main(),
     }

@@ -26,6 +26,9 @@ impl Variant {
     pub const ALL: [Self; 5] =
         [Self::Awkward, Self::Direct, Self::Tap, Self::Mixed, Self::ClassicStore];
 
+    /// The variants that the matrix combines in its harsh run.
+    pub const HARSH: [Self; 3] = [Self::Awkward, Self::Direct, Self::Tap];
+
     /// Returns the variants of this run.
     pub fn chosen() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(|variant| variant.is_on())
@@ -72,12 +75,10 @@ fn is_set(variable: &str) -> bool {
     value == "1"
 }
 
-/// Returns the program that `tests/build-previous.sh NAME` has built. `PREVIOUS` replaces the last release.
-pub fn program_of_release(name: &str) -> PathBuf {
-    match std::env::var_os("PREVIOUS") {
-        Some(chosen) if name == "last" => chosen.into(),
-        _ => binaries().with_file_name(format!("version-{name}")).join("swarmnet"),
-    }
+/// Returns the last release's program, which `tests/build-previous.sh` builds. `PREVIOUS` replaces it.
+pub fn last_release() -> PathBuf {
+    let built = || binaries().with_file_name("previous-debug").join("swarmnet");
+    std::env::var_os("PREVIOUS").map_or_else(built, PathBuf::from)
 }
 
 /// Returns the option of `up` that [`Variant::Mixed`] adds, unless a case chooses its hosts or programs itself.
@@ -87,5 +88,5 @@ pub(super) fn option_for_older_node(options: &[&str]) -> Option<String> {
     if !Variant::Mixed.is_on() || options.iter().any(chooses) {
         return None;
     }
-    Some(format!("--swarmnet-on={OLDER_NODE}={}", program_of_release("last").display()))
+    Some(format!("--swarmnet-on={OLDER_NODE}={}", last_release().display()))
 }

@@ -9,10 +9,13 @@ pub(crate) mod tc;
 pub(crate) mod upgrade;
 pub(crate) mod vpn;
 
+use swarmnet_tests::harness::variant::Variant::Awkward;
+
 use crate::lab::{Lab, assert_contains, binaries, wait_for};
 use crate::platforms::products::swarmnet;
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
+use crate::support::console;
 
 #[rustfmt::skip]
 pub(crate) const CASES: &[Case] = &[
@@ -20,7 +23,7 @@ pub(crate) const CASES: &[Case] = &[
     full("firewall_bans_keep_open_ipv6_connections", Destructive(bans::keep_open_ipv6_connections)),
     full("firewall_bans_hold_within_a_second", Destructive(bans::hold_within_a_second)).timed(),
     full("firewall_bans_are_assumed_for_unreadable_rules", Destructive(bans::are_assumed_only_while_rules_stay_unreadable)),
-    full("firewall_ports_serve_as_on_the_fast_path", Destructive(ports::serve_as_on_the_fast_path)),
+    full("firewall_ports_serve_as_on_the_fast_path", Destructive(ports::serve_as_on_the_fast_path)).also_with(Awkward),
     full("firewall_ports_obey_labels_and_share_the_node", Destructive(ports::obey_labels_and_share_the_node)),
     full("firewall_ports_follow_a_floating_address", Destructive(ports::follow_a_floating_address)),
     full("firewall_ports_look_as_under_docker", Destructive(ports::look_as_under_docker)),
@@ -40,7 +43,7 @@ pub(crate) const CASES: &[Case] = &[
     full("vpn_carries_a_swarm", Destructive(vpn::carries_a_swarm)),
 ];
 
-const MANUAL: &str = include_str!("../../../docs/concepts/firewall.md");
+const MANUAL: &str = "docs/concepts/firewall.md";
 /// Second address of the host `client`, which the rules keep out.
 const BANNED: &str = "10.20.20.51";
 /// Service on node02, with the port 8080 in the routing mesh, and 8081 in host mode.
@@ -48,8 +51,8 @@ const WHO: &str = "--name who --constraint node.hostname==node02 -p 8080:80 -p 8
                    -p mode=host,published=8081,target=80 whoami --ipv6";
 
 /// Returns the command of the manual's page that begins like this.
-fn of_manual(start: &str) -> &'static str {
-    MANUAL.lines().find(|line| line.starts_with(start)).unwrap()
+fn of_manual(start: &str) -> String {
+    console::read(MANUAL).lines().find(|line| line.starts_with(start)).unwrap().to_owned()
 }
 
 fn run(lab: &Lab, host: &str, line: &str) -> String {

@@ -19,6 +19,8 @@ pub(crate) mod trace;
 pub(crate) mod tutorial;
 pub(crate) mod web_ui;
 
+use swarmnet_tests::harness::variant::Variant::Mixed;
+
 use crate::runner;
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
@@ -43,7 +45,7 @@ pub(crate) const CASES: &[Case] = &[
     full("guides_tune_the_network", Destructive(guides::tune_the_network)),
     full("guides_troubleshoot_and_restrict_traffic", Destructive(guides::troubleshoot_and_restrict_traffic)),
     full("the_connectivity_test_names_the_hop", Shared(connectivity::names_the_hop)),
-    gate("logs_come_from_all_nodes", Shared(logs::come_from_all_nodes)),
+    gate("logs_come_from_all_nodes", Shared(logs::come_from_all_nodes)).also_with(Mixed),
     full("logs_are_followed_with_new_tasks", Shared(logs::are_followed_with_new_tasks)),
     full("logs_of_jobs_and_of_tasks_that_begin_again", Shared(logs::of_jobs_and_of_tasks_that_begin_again)),
     full("logs_tell_of_a_node_that_is_away", Shared(logs::tell_of_a_node_that_is_away)),
@@ -53,20 +55,20 @@ pub(crate) const CASES: &[Case] = &[
     full("events_follow_a_manager_that_starts_later", Shared(events::follow_a_manager_that_starts_later)),
     gate("events_are_followed_as_they_come", Shared(events::are_followed_as_they_come)),
     gate("debug_commands_name_what_they_show", Shared(observe::debug_commands)),
-    gate("the_web_ui_shows_the_swarm", Shared(web_ui::shows_the_swarm)),
+    full("the_web_ui_shows_the_swarm", Shared(web_ui::shows_the_swarm)).in_a_browser(),
     full("status_of_a_service_shows_the_evidence", Destructive(status_evidence::shows_logs_sockets_and_failures)),
     full("a_trace_checks_every_listener", Destructive(status_evidence::a_trace_checks_every_listener)),
     full("a_trace_tells_where_a_connection_ends", Shared(trace::tells_where_a_connection_ends)),
-    gate("capture_shows_both_directions", Shared(capture::shows_both_directions)),
+    full("capture_shows_both_directions", Shared(capture::shows_both_directions)),
     full("capture_follows_tasks_and_daemons", Destructive(capture::follows_tasks_and_daemons)),
     full("capture_counts_what_a_slow_reader_loses", Shared(capture::counts_what_a_slow_reader_loses)),
-    gate("port_forward_serves_a_pool_beside_exec", Shared(forward::serves_a_pool_beside_exec)),
+    full("port_forward_serves_a_pool_beside_exec", Shared(forward::serves_a_pool_beside_exec)),
     full("port_forward_passes_half_closes_on", Shared(forward::passes_half_closes_on)),
     full("port_forward_serves_psql_and_pg_dump", Destructive(forward::serves_psql_and_pg_dump)),
     full("task_streams_are_complete_or_fail", Destructive(task_streams::cuts::are_complete_or_fail)),
     full("task_streams_are_guarded_and_logged", Destructive(task_streams::are_guarded_and_logged)),
     full("flows_show_the_lossy_pair", Destructive(open_connections::show_the_lossy_pair)),
-    gate("task_api_shows_only_allowed_fields", Shared(task_api::shows_only_allowed_fields)),
+    full("task_api_shows_only_allowed_fields", Shared(task_api::shows_only_allowed_fields)),
     full("task_api_limits_each_reader", Shared(task_api::limits_each_reader)),
     full("task_api_outlives_its_listener", Destructive(task_api::outlives_its_listener)).matrix(),
     full("task_api_serves_traefik_and_prometheus", OwnLab(task_api::serves_traefik_and_prometheus)),
@@ -82,6 +84,6 @@ pub(crate) const CASES: &[Case] = &[
     full("monitoring_wait_accepts_long_jobs", Shared(waiting::accepts_periodic_services_and_long_jobs)),
     full("monitoring_is_quiet_in_routine_work", Destructive(routine::gives_no_finding)),
     full("monitoring_alerts_fire_in_prometheus", Destructive(alerts::fire_in_prometheus)),
-    gate("monitoring_lists_jobs_usage_and_history", Shared(reports::list_jobs_usage_and_history)),
-    full("monitoring_web_ui_handles_300_services", Destructive(large_web_ui::handles_300_services)),
+    full("monitoring_lists_jobs_usage_and_history", Shared(reports::list_jobs_usage_and_history)),
+    full("monitoring_web_ui_handles_300_services", Destructive(large_web_ui::handles_300_services)).in_a_browser(),
 ];

@@ -7,11 +7,11 @@ pub(crate) mod stalls;
 
 use crate::lab::{Lab, binaries};
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
-use crate::runner::case::{Case, full, gate};
+use crate::runner::case::{Case, full};
 
 #[rustfmt::skip]
 pub(crate) const CASES: &[Case] = &[
-    gate("resets_follow_a_removed_permission", Destructive(resets::follow_a_removed_permission)),
+    full("resets_follow_a_removed_permission", Destructive(resets::follow_a_removed_permission)),
     full("resets_follow_a_power_cut", Destructive(resets::follow_a_power_cut)).timed(),
     full("resets_spare_a_sole_writer_that_is_cut_off", Destructive(resets::spare_a_sole_writer_that_is_cut_off)),
     full("resets_spare_a_stopping_task_with_a_host_port", Shared(resets::spare_a_stopping_task_with_a_host_port)),

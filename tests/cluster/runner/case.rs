@@ -5,7 +5,6 @@ use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::variant::Variant;
 
 use crate::lab::Lab;
-use crate::support::releases::Release;
 
 /// The command that runs a case.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -14,7 +13,7 @@ pub(crate) enum Tier {
     Gate,
     /// `make test-full`, which includes the gate
     Full,
-    /// `make test-matrix`: older engines and older releases
+    /// `make test-matrix`: older engines, or the cases of the variants that the environment turns on
     Matrix,
     /// Only by the case's whole name.
     #[value(skip)]
@@ -43,8 +42,26 @@ pub(crate) enum Body {
     Forming(fn(&Lab)),
     /// Starts and removes a lab with other hosts or options.
     OwnLab(fn(Engine)),
-    /// Like `OwnLab`, and needs the program of an earlier release.
-    Upgrade(fn(Engine, Release), Release),
+    /// Like `OwnLab`, and needs the program of the last release.
+    Upgrade(fn(Engine)),
+}
+
+/// Cases about one part of swarmnet.
+pub(crate) struct Area {
+    pub(super) name: &'static str,
+    pub(super) cases: &'static [Case],
+    pub(super) is_harsh: bool,
+}
+
+pub(crate) const fn area(name: &'static str, cases: &'static [Case]) -> Area {
+    Area { name, cases, is_harsh: false }
+}
+
+impl Area {
+    /// Lets the matrix repeat all cases of the area with the variants of [`Variant::HARSH`] together.
+    pub(crate) const fn harsh(self) -> Self {
+        Self { is_harsh: true, ..self }
+    }
 }
 
 pub(crate) struct Case {
@@ -56,6 +73,9 @@ pub(crate) struct Case {
     pub(super) group: Group,
     /// For each variant of a run, the reason why the case cannot apply to it.
     pub(super) exclusions: [Option<&'static str>; Variant::ALL.len()],
+    /// For each variant, whether the matrix repeats the case with only this variant.
+    pub(super) repetitions: [bool; Variant::ALL.len()],
+    pub(super) needs_browser: bool,
 }
 
 pub(crate) const fn gate(name: &'static str, body: Body) -> Case {
@@ -66,15 +86,13 @@ pub(crate) const fn gate(name: &'static str, body: Body) -> Case {
         engines: None,
         group: Group::Untimed,
         exclusions: [None; Variant::ALL.len()],
+        repetitions: [false; Variant::ALL.len()],
+        needs_browser: false,
     }
 }
 
 pub(crate) const fn full(name: &'static str, body: Body) -> Case {
     Case { tier: Tier::Full, ..gate(name, body) }
-}
-
-pub(crate) const fn matrix_only(name: &'static str, body: Body) -> Case {
-    Case { tier: Tier::Matrix, ..gate(name, body) }
 }
 
 pub(crate) const fn on_request(name: &'static str, body: Body) -> Case {
@@ -92,7 +110,16 @@ impl Case {
         self.on(Engine::ALL)
     }
 
+    /// Lets the matrix repeat the case with only this variant.
+    pub(crate) const fn also_with(mut self, variant: Variant) -> Self {
+        self.repetitions[variant as usize] = true;
+        self
+    }
+
     /// Omits the case in a variant that contradicts its premise. A fault of swarmnet is no reason.
+    ///
+    /// If this takes the case out of the harsh run, the matrix tries it with only direct routing, and on
+    /// awkward hosts without it.
     pub(crate) const fn not_with(mut self, variant: Variant, reason: &'static str) -> Self {
         self.exclusions[variant as usize] = Some(reason);
         self
@@ -102,6 +129,11 @@ impl Case {
     pub(crate) const fn in_a_cloud(self) -> Self {
         const REASON: &str = "the lab's cloud has its own uplinks and routes";
         self.not_with(Variant::Awkward, REASON).not_with(Variant::Tap, REASON)
+    }
+
+    /// Has `tests/browser` built before the case runs.
+    pub(crate) const fn in_a_browser(self) -> Self {
+        Self { needs_browser: true, ..self }
     }
 
     /// Puts the case into [`Group::Timed`].

@@ -19,11 +19,9 @@ use clap::Parser as _;
 use results::Results;
 use select::{Options, Run};
 use swarmnet_tests::harness::report;
-use swarmnet_tests::harness::variant::Variant;
 use worker::Worker;
 
 use crate::lab;
-use crate::support::releases::Release;
 
 /// With this many labs, the other timed cases finish while the longest one runs, and two cores are not saturated.
 const TIMED_LABS_MAX: usize = 3;
@@ -39,10 +37,10 @@ pub(crate) fn main() -> ExitCode {
         runs.iter().for_each(|run| println!("{}: test", run.label()));
         return ExitCode::SUCCESS;
     }
-    if options.list_releases {
-        let mut releases: BTreeSet<_> = runs.iter().filter_map(Run::release).collect();
-        releases.extend(Variant::Mixed.is_on().then_some(Release::Last));
-        releases.iter().for_each(|release| println!("{}", release.name()));
+    let (recorded, batches) = split_off_recorded(&runs, &options.recorded());
+    if options.list_needs {
+        let needs: BTreeSet<_> = batches.iter().copied().flatten().flat_map(Run::needs).collect();
+        needs.iter().for_each(|need| println!("{need}"));
         return ExitCode::SUCCESS;
     }
     let mut results = Results::new(runs.len() * options.repeat.get());
@@ -50,11 +48,7 @@ pub(crate) fn main() -> ExitCode {
     for (run, reason) in &ignored {
         println!("test {} ... ignored, {reason}", run.case.name);
     }
-    let mut batches: Vec<Batch> =
-        runs.chunk_by(|first, second| first.is_forming() && second.is_forming()).collect();
-    if options.resume {
-        batches = without_passed(batches, &mut results);
-    }
+    recorded.into_iter().flatten().for_each(|run| results.count_earlier_pass(&run.label()));
 
     lab::stop_on_signal();
     let results = Mutex::new(results);
@@ -66,18 +60,13 @@ pub(crate) fn main() -> ExitCode {
     results.into_inner().unwrap().finish(ignored.len())
 }
 
-/// Returns the batches that a resumed run still has to run, and counts the others.
-fn without_passed<'a>(batches: Vec<Batch<'a>>, results: &mut Results) -> Vec<Batch<'a>> {
-    let passed = results::passed_earlier();
-    let mut remaining = Vec::new();
-    for batch in batches {
-        if batch.iter().all(|run| passed.contains(&run.label())) {
-            batch.iter().for_each(|run| results.count_earlier_pass(&run.label()));
-        } else {
-            remaining.push(batch);
-        }
-    }
-    remaining
+/// Returns the batches whose runs all have one of these labels, and the other batches.
+fn split_off_recorded<'a>(
+    runs: &'a [Run],
+    labels: &BTreeSet<String>,
+) -> (Vec<Batch<'a>>, Vec<Batch<'a>>) {
+    let batches = runs.chunk_by(|first, second| first.is_forming() && second.is_forming());
+    batches.partition(|batch| batch.iter().all(|run| labels.contains(&run.label())))
 }
 
 fn run_groups(batches: &[Batch], labs: usize, results: &Mutex<Results>) {

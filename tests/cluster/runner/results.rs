@@ -1,7 +1,5 @@
 //! The results of the cases: printed, counted and recorded in the report.
 
-use std::collections::BTreeSet;
-use std::fs;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -28,7 +26,7 @@ impl Results {
 
     pub(super) fn count_earlier_pass(&mut self, label: &str) {
         self.passed += 1;
-        println!("test {label} ... {PASSED} (before the run was resumed)");
+        println!("test {label} ... {PASSED} (recorded)");
     }
 
     pub(super) fn record(
@@ -64,20 +62,4 @@ impl Results {
         println!("\ntest result: {result}. {passed} passed; {failed} failed; {ignored} ignored\n");
         if passed == total { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
-}
-
-/// Returns the labels of the runs whose latest result in the report is a pass.
-pub(super) fn passed_earlier() -> BTreeSet<String> {
-    let text = fs::read_to_string(report::folder().join(RESULTS_FILE)).unwrap_or_default();
-    let mut passed = BTreeSet::new();
-    for line in text.lines() {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let [_, result, _, label] = fields[..] else { continue };
-        if result == PASSED {
-            passed.insert(label.to_owned());
-        } else {
-            passed.remove(label);
-        }
-    }
-    passed
 }

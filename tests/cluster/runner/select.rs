@@ -1,5 +1,6 @@
 //! The command line, and the runs that it selects.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
 use clap::Parser;
@@ -7,9 +8,8 @@ use clap::builder::PossibleValuesParser;
 use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::variant::Variant;
 
-use super::case::{Body, Case, Group, Tier};
+use super::case::{Area, Body, Case, Group, Tier};
 use crate::AREAS;
-use crate::support::releases::Release;
 
 /// Runs cluster cases. Needs root.
 #[derive(Parser)]
@@ -21,7 +21,7 @@ pub(super) struct Options {
     tier: Tier,
     /// Only the cases of these areas
     #[arg(long = "area", value_delimiter = ',')]
-    #[arg(value_parser = PossibleValuesParser::new(AREAS.iter().map(|(name, _)| *name)))]
+    #[arg(value_parser = PossibleValuesParser::new(AREAS.iter().map(|area| area.name)))]
     areas: Vec<String>,
     /// Only the cases of this group
     #[arg(long)]
@@ -32,15 +32,15 @@ pub(super) struct Options {
     /// Labs that run untimed cases at the same time
     #[arg(long, env = "LABS", default_value = "5")]
     pub(super) labs: NonZeroUsize,
-    /// Skip the cases that have passed according to the report in `TEST_REPORT`
-    #[arg(long, conflicts_with = "names")]
-    pub(super) resume: bool,
+    /// Runs that count as passed, and do not start, such as tasks_reach_a_vip@28
+    #[arg(long, value_delimiter = ',', conflicts_with = "names")]
+    recorded: Vec<String>,
     /// Print the names of the cases, and run none
     #[arg(long)]
     pub(super) list: bool,
-    /// Print the earlier releases that the cases need, and run none
+    /// Print the other programs that the cases need, and run none
     #[arg(long)]
-    pub(super) list_releases: bool,
+    pub(super) list_needs: bool,
     /// Flags of Rust's own test harness, which have no effect here.
     #[arg(long = "nocapture", aliases = ["include-ignored", "ignored"], hide = true)]
     #[arg(action = clap::ArgAction::Count)]
@@ -65,34 +65,51 @@ impl Run {
         matches!(self.case.body, Body::Forming(_))
     }
 
-    pub(super) fn release(&self) -> Option<Release> {
-        let Body::Upgrade(_, release) = self.case.body else { return None };
-        Some(release)
+    /// Returns the programs that `tests/prepare.sh` builds only for the runs that need them.
+    pub(super) fn needs(&self) -> impl Iterator<Item = &'static str> {
+        let is_mixed = matches!(self.case.body, Body::Upgrade(_)) || Variant::Mixed.is_on();
+        let last_release = is_mixed.then_some("last-release");
+        last_release.into_iter().chain(self.case.needs_browser.then_some("browser"))
     }
 
     /// Cases that need a new lab take longest, so they start first. Shared cases then keep their labs.
     fn start_order(&self) -> (u8, Engine) {
         let rank = match self.case.body {
             Body::Forming(_) => 0,
-            Body::OwnLab(_) | Body::Upgrade(..) => 1,
+            Body::OwnLab(_) | Body::Upgrade(_) => 1,
             Body::Destructive(_) => 2,
             Body::Shared(_) => 3,
         };
         (rank, self.engine)
     }
 
-    fn belongs_to(&self, tier: Tier) -> bool {
+    fn belongs_to(&self, tier: Tier, area: &Area) -> bool {
         let is_on_main_engine = self.engine == Engine::main();
+        let variants: Vec<Variant> = Variant::chosen().collect();
         match tier {
             Tier::Gate => is_on_main_engine && self.case.tier == Tier::Gate,
-            Tier::Full => is_on_main_engine && self.case.tier != Tier::Matrix,
-            Tier::Matrix => self.engine != Engine::NEWEST || self.case.tier == Tier::Matrix,
+            Tier::Full => is_on_main_engine,
+            Tier::Matrix if variants.is_empty() => self.engine != Engine::NEWEST,
+            Tier::Matrix => is_on_main_engine && is_repeated_with(self.case, area, &variants),
             Tier::OnRequest => false,
         }
     }
 }
 
+/// True if the matrix repeats a case with exactly these variants.
+fn is_repeated_with(case: &Case, area: &Area, variants: &[Variant]) -> bool {
+    let [variant] = variants else { return area.is_harsh };
+    let is_excluded = |other: &Variant| case.exclusions[*other as usize].is_some();
+    let misses_harsh_run = area.is_harsh && Variant::HARSH.iter().any(is_excluded);
+    case.repetitions[*variant as usize] || misses_harsh_run && Variant::HARSH.contains(variant)
+}
+
 impl Options {
+    /// Returns the labels of the runs that have passed before.
+    pub(super) fn recorded(&self) -> BTreeSet<String> {
+        self.recorded.iter().cloned().collect()
+    }
+
     /// Returns the runs in the order of their start.
     pub(super) fn runs(&self) -> Vec<Run> {
         self.selected()
@@ -124,18 +141,23 @@ impl Options {
     fn selected(&self) -> Vec<Run> {
         let cases = AREAS
             .iter()
-            .filter(|(area, _)| {
-                self.areas.is_empty() || self.areas.iter().any(|wanted| wanted == area)
+            .filter(|area| {
+                self.areas.is_empty() || self.areas.iter().any(|wanted| wanted == area.name)
             })
-            .flat_map(|(_, cases)| *cases)
-            .filter(|case| self.group.is_none_or(|group| case.group == group));
+            .flat_map(|area| area.cases.iter().map(move |case| (area, case)))
+            .filter(|(_, case)| self.group.is_none_or(|group| case.group == group));
         let mut runs: Vec<Run>;
         if self.names.is_empty() {
-            runs = cases.flat_map(runs_of).filter(|run| run.belongs_to(self.tier)).collect();
+            let tier = self.tier;
+            runs = cases
+                .flat_map(|(area, case)| {
+                    runs_of(case).filter(move |run| run.belongs_to(tier, area))
+                })
+                .collect();
             runs.sort_by_key(Run::start_order);
         } else {
-            let named = cases.filter(|case| self.position_in_names(case).is_some());
-            runs = named.filter_map(|case| runs_of(case).next()).collect();
+            let named = cases.filter(|(_, case)| self.position_in_names(case).is_some());
+            runs = named.filter_map(|(_, case)| runs_of(case).next()).collect();
             runs.sort_by_key(|run| self.position_in_names(run.case));
         }
         runs

@@ -47,13 +47,9 @@ impl Worker {
                 case(&lab);
                 self.lab = Some((lab, None));
             }
-            Body::OwnLab(case) => {
+            Body::OwnLab(case) | Body::Upgrade(case) => {
                 self.stop();
                 case(engine);
-            }
-            Body::Upgrade(case, release) => {
-                self.stop();
-                case(engine, release);
             }
         }
     }

@@ -12,11 +12,11 @@ mod tasks;
 pub(crate) mod turns;
 
 use crate::runner::case::Body::Destructive;
-use crate::runner::case::{Case, full, gate};
+use crate::runner::case::{Case, full};
 
 #[rustfmt::skip]
 pub(crate) const CASES: &[Case] = &[
-    gate("databases_postgres_keeps_every_row", Destructive(databases::postgres_keeps_every_row)),
+    full("databases_postgres_keeps_every_row", Destructive(databases::postgres_keeps_every_row)),
     full("databases_etcd_keeps_every_key", Destructive(databases::etcd_keeps_every_key)),
     full("databases_redis_cluster_keeps_every_key", Destructive(databases::redis_cluster_keeps_every_key)),
     full("databases_follow_the_page_to_a_new_node", Destructive(databases::follow_the_page_to_a_new_node)),
