@@ -66,7 +66,7 @@ pub struct Endpoint {
     /// Name servers that the user of a standalone container has set; those of a task are in its spec.
     #[serde(default)]
     pub upstreams: Vec<IpAddr>,
-    /// True for a container with NET_ADMIN. Earlier versions have set this only for standalone containers.
+    /// True for a container with NET_ADMIN. A stored journal may lack this for a task.
     #[serde(default)]
     pub has_net_admin: bool,
     /// True on an encrypted network, and for the gateway of a task whose ports are encrypted.
@@ -128,7 +128,7 @@ pub struct EndpointJournal {
     pub networks: BTreeMap<String, NetworkKind>,
     pub endpoints: BTreeMap<String, Endpoint>,
     pub gateways: BTreeMap<TaskId, Ipv4Addr>,
-    /// Pool of the gateway addresses; `None` in a journal of a version that had only one pool.
+    /// Pool of the gateway addresses; `None` stands for [`GATEWAY_POOL`].
     #[serde(default)]
     pub gateway_pool: Option<Ipv4Network>,
     /// Gateway address that was reserved last; the next search starts behind it, so that freed

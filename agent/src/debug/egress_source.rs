@@ -48,7 +48,7 @@ impl ContainerSource {
     /// Says that the node lacks the address of a task, a service or a container.
     pub(super) fn lack(&self, owner: &str) -> String {
         let missing = match self.prefix {
-            // An earlier version has stored the label without a check.
+            // A stored label may be invalid.
             prefix if prefix.ip().is_unspecified() => {
                 "no address, because the value is invalid".to_owned()
             }

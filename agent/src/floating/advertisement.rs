@@ -1,7 +1,7 @@
 //! Pure: what the members of an election tell each other about a node, and its form on the wire.
 //!
 //! Advertisements travel among the states in heartbeats, and have their length. They begin like a multicast
-//! address, so versions without advertisements take them for the states of unknown addresses.
+//! address, which no state does.
 
 use bytes::{Buf as _, BufMut as _};
 use swarmnet_ebpf::abi::{Be32, Floating};
@@ -61,7 +61,7 @@ pub(super) struct Advertisement {
     pub(super) state: State,
     /// MAC of the node in the address's subnet.
     pub(super) mac: Mac,
-    /// `None` for a node without a daemon, or with an earlier version.
+    /// `None` for a node without a daemon.
     pub(super) status: Option<MemberStatus>,
     /// Ticks since the node has spoken, and since its daemon has.
     pub(super) age: u8,

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_file_of_version_0_2_is_read_and_ages_outlive_a_restart() {
+    async fn a_file_without_ages_is_read_and_ages_outlive_a_restart() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("agent")).unwrap();
         std::fs::write(

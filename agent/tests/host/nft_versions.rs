@@ -134,7 +134,7 @@ fn the_newest_nft_takes_all_tables() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn an_upgrade_replaces_the_chain_named_gateway() {
+fn a_chain_whose_name_is_a_reserved_word_is_replaced() {
     on_a_new_host(|_host| async {
         nft::ensure_table(&table()).await.unwrap();
         let rules = run("nft", &["list", "ruleset"]);

@@ -139,7 +139,7 @@ impl fmt::Display for FlowTable<'_> {
         if !self.0.silent.is_empty() {
             writeln!(
                 f,
-                "! the flows of {} are missing: down, too old, or no response; see `swarmnet status`",
+                "! the flows of {} are missing: down, or no response; see `swarmnet status`",
                 short_list(&self.0.silent)
             )?;
         }

@@ -79,7 +79,7 @@ fn print_next_steps(socket: &Path, image: &str, before: &[ListedImage]) -> anyho
     if !listed.iter().any(|row| row.is_current) {
         writeln!(
             stdout(),
-            "! A registry can still override this tag. Push it again when all nodes are upgraded, and one has its architecture."
+            "! A registry can still override this tag. Push it again when a node has its architecture."
         )?;
     }
     writeln!(stdout(), "{UPDATE_HINT}")?;

@@ -152,7 +152,7 @@ impl NodeFile {
 
     /// Stores the device with this node's address, and the device's further addresses.
     pub(crate) fn refresh_addresses(&mut self, state_dir: &Path) {
-        // Files of early versions name no device.
+        // A stored file may name no device.
         let addr = self.place.as_ref().map(|place| place.addr.into()).or_else(|| self.own_addr());
         let (Some(addr), Ok(interfaces)) = (addr, interfaces::list()) else { return };
         let now = place_of(addr, &interfaces);

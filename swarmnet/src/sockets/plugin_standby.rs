@@ -213,7 +213,8 @@ async fn told_to_end(control: UnixListener) -> anyhow::Result<tokio::net::UnixSt
     }
 }
 
-/// Returns when a daemon runs. Daemons of earlier versions do not tell a standby to end.
+/// Returns when a daemon runs. A daemon with another option `socket` does not find the control
+/// socket, for example after a mistake in the configuration file has been corrected.
 async fn replaced(state_dir: &Path) {
     // The pause comes first, because a daemon that failed to start holds the lock until it has
     // ended.

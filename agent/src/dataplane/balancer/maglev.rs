@@ -1,5 +1,5 @@
-//! Pure: the Maglev table of a published service, the same on every node. It serves beside nodes
-//! of earlier versions, and for more tasks than rendezvous hashing takes.
+//! Pure: the Maglev table of a published service, the same on every node. It serves more tasks
+//! than rendezvous hashing takes.
 //!
 //! The input is the set of active tasks. All values come from a 128-bit hash of the task id, never
 //! from node-local numbers. So all entry nodes send a client to the same task without talking to

@@ -1,4 +1,4 @@
-//! Files of the ban lists: `bans.json` for the default list, which earlier versions also read, and `bans.d/NAME.json`.
+//! Files of the ban lists: `bans.json` for the default list, and `bans.d/NAME.json`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

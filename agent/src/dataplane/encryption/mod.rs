@@ -18,7 +18,7 @@
 //! seconds. A new WireGuard device has a new key, which the managers distribute to the peers.
 //!
 //! A swarm without encrypted networks has no keys and no tunnel, because they would load a kernel module and occupy a
-//! port, and older managers reject the stored key.
+//! port.
 
 pub mod apply;
 pub mod desired;

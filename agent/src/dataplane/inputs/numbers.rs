@@ -193,7 +193,7 @@ impl Numbers {
         wanted: NumberedKeys<impl IntoIterator<Item = BackendKey>>,
     ) -> MissingNumbers {
         let mut missing = MissingNumbers::default();
-        // Files of earlier versions do not name the last node.
+        // A stored file may lack the last node.
         let last_node = if self.last_node == 0 { self.highest_node() } else { self.last_node };
         let nodes = free_indexes(&self.nodes, last_node, NODES_MAX);
         for (node, index) in missing.give(&wanted.nodes, &self.nodes, nodes) {

@@ -96,8 +96,7 @@ impl HostPorts {
     }
 
     /// Returns the listeners that may own ports. This leaves out programs that came after the mesh:
-    /// beside a placeholder, or while no daemon held the port. Unmarked placeholders of releases before 0.5
-    /// count among the latter.
+    /// beside a placeholder, or while no daemon held the port.
     fn listeners(
         &mut self,
         published: &BTreeSet<PortId>,

@@ -145,9 +145,9 @@ fn a_socket_of_another_program_owns_its_port() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn an_unmarked_placeholder_of_the_previous_release_owns_no_served_port() {
+fn a_program_that_came_while_no_daemon_ran_owns_no_served_port() {
     for_each_protocol(async |directory, at| {
-        let _unmarked = bind_as_other_program(at).unwrap();
+        let _socket = bind_as_other_program(at).unwrap();
         let mut ports = start_daemon(directory);
         let served = [(at.protocol, at.port)].into();
         assert_eq!(ports.listeners(&served, &served), []);

@@ -72,7 +72,7 @@ impl Election {
             > if is_blind { UNFIT_AFTER } else { DAEMON_LOST_AFTER }
     }
 
-    /// True if no other candidate goes first. Those of earlier versions have no status, and only their claims tell.
+    /// True if no other candidate goes first. For a candidate without a status, only its claim tells.
     fn is_first_in_line(&self) -> bool {
         self.members.states().all(|(node, state)| state.role.holds() || self.precedes(node, state))
     }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
  * client_ip_option.h: IPv4 option with the real address of an IPv6 client, for the node of its task.
- * Tasks on older nodes get the option, and ignore it.
  */
 #ifndef SWN_CLIENT_IP_OPTION_H
 #define SWN_CLIENT_IP_OPTION_H
