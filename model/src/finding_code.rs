@@ -116,7 +116,7 @@ codes! {
             fix: "`docker service update --force backup` stops this run and starts another";
         ScheduleInvalid = "schedule-invalid", "a job has no valid schedule",
             message: "job backup has no valid schedule",
-            cause: "version 0.1 has stored a wrong `swarmnet.schedule`",
+            cause: "its stored `swarmnet.schedule` is wrong",
             fix: "correct the label";
         UpdatePaused = "update-paused", "an update or a rollback has stopped after a failure",
             message: "the update of service broken is stalled",
@@ -133,7 +133,10 @@ codes! {
             fix: "correct the definition",
             message: "service db: with start-first, two tasks write to volume data concurrently",
             cause: "old and new task overlap in a rolling update",
-            fix: "`docker service update --update-order stop-first`";
+            fix: "`docker service update --update-order stop-first`",
+            message: "the option page-addr no longer exists",
+            cause: "the configuration file or the environment sets a removed option",
+            fix: "rename it as the finding says";
         ImageCopies = "image-copies", "a pushed image is missing on some nodes",
             message: "only node01 has the pushed image shop:1 of service web",
             fix: "run the printed `swarmnet image push`";
@@ -414,7 +417,7 @@ codes! {
     "Network policy" {
         PolicyInvalid = "policy-invalid", "a policy label is invalid",
             message: "service db has no valid network policy",
-            cause: "an older version has stored it",
+            cause: "it was stored without a check",
             fix: "correct or remove the label";
         PolicyUnknownCaller = "policy-unknown-caller", "a policy allows a caller that does not exist",
             message: "service db allows callers that do not exist, or are on other networks",
@@ -480,7 +483,7 @@ impl FindingCode {
 
     /// True if the finding means that tasks of a service do not run, even if it is only a warning.
     pub fn means_missing_tasks(self) -> bool {
-        // An older leader sends no codes.
+        // A leader's unknown code may mean this, too.
         self.is_failure()
             || [Self::ExitsImmediately, Self::NoEligibleNode, Self::Other].contains(&self)
     }

@@ -3,8 +3,8 @@
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 
-/// Fields in logs, snapshots and backups of earlier versions that no version needs any more. A new
-/// field must not reuse these names.
+/// Fields in stored logs, snapshots and backups that are no longer needed. A new field must not reuse
+/// these names.
 const RETIRED: [&str; 1] = ["removed_nodes"];
 
 /// Error for a document that does not have the type of its message field.
@@ -68,21 +68,12 @@ mod tests {
 
     use super::*;
 
-    /// Required fields of a network in the views of version 0.1.
-    #[derive(Debug, serde::Deserialize)]
-    #[expect(dead_code, reason = "only decoded")]
-    struct OlderNetwork {
-        id: String,
-        vni: u32,
-    }
-
     #[test]
-    fn an_older_agent_cannot_read_an_encrypted_network() {
+    fn a_network_keeps_its_encryption_on_the_wire() {
         for encrypted in [false, true] {
             let network = NetworkItem { encrypted, ..testing::network("net", 1) };
             let document = encode(&network);
             assert_eq!(decode::<NetworkItem>("item", &document).unwrap(), network);
-            assert_eq!(decode::<OlderNetwork>("item", &document).is_err(), encrypted);
         }
     }
 
@@ -144,17 +135,16 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_with_only_ipv6_closes_the_port_on_an_older_node() {
+    fn a_rule_with_only_ipv6_has_an_ipv4_list_for_nobody() {
         use swarmnet_model::labels::value::prefixes;
         use swarmnet_model::network::publish::PublishRules;
-        for (text, older) in [("2001:db8::/32", "0.0.0.0/32"), ("10.0.0.7,fd00::7", "10.0.0.7/32")]
-        {
+        for (text, ipv4) in [("2001:db8::/32", "0.0.0.0/32"), ("10.0.0.7,fd00::7", "10.0.0.7/32")] {
             let list = prefixes(text).unwrap();
             let rules = PublishRules { allow: list.clone(), addresses: list, ..Default::default() };
             let document = encode(&rules);
             assert_eq!(decode::<PublishRules>("rules", &document).unwrap(), rules);
             let fields: serde_json::Value = decode("rules", &document).unwrap();
-            assert_eq!(fields["allow"], serde_json::json!([older]));
+            assert_eq!(fields["allow"], serde_json::json!([ipv4]));
             assert_eq!(fields["addresses"], fields["allow"]);
         }
     }

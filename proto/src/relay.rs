@@ -10,7 +10,7 @@ use tonic::Streaming;
 
 use crate::v1::RelayPiece;
 
-/// Bytes of a piece. Managers of every version refuse messages over `SHORT_MESSAGE_BYTES_MAX`.
+/// Bytes of a piece. Managers refuse messages over `SHORT_MESSAGE_BYTES_MAX`.
 const PIECE_BYTES: usize = 32 << 10;
 /// Interval of the checks whether the user is still connected.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

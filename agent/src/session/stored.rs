@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn views_and_statuses_of_earlier_versions_are_read() {
+    fn stored_views_and_statuses_are_read() {
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manager/fixtures/node");
         for stored in fs::read_dir(fixtures).unwrap() {
             let local = LocalState::new(&stored.unwrap().path());

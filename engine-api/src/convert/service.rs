@@ -147,7 +147,7 @@ pub(crate) fn iteration(index: u64) -> Value {
 fn render_spec(spec: &ServiceSpec, revisions: &Revisions, with_defaults: bool) -> Value {
     let parsed = serde_json::from_str(&spec.document.0).ok().filter(Value::is_object);
     let mut document = parsed.unwrap_or_else(|| bare_spec(spec));
-    // Versions up to 0.2 have stored them.
+    // A stored document may have them.
     strip_call_options(&mut document);
     if with_defaults {
         insert_defaults(&mut document);

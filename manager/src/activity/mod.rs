@@ -1,6 +1,6 @@
 //! Records what happens in the swarm, from the changes of this manager's tables.
 //!
-//! The record is no part of the Raft log: it adds no writes there, and older managers need not know it.
+//! The record is no part of the Raft log: it adds no writes there.
 
 mod changes;
 mod volumes;

@@ -20,7 +20,7 @@ pub fn own_ports(tables: &Tables) -> BTreeMap<NodePort, &'static str> {
 }
 
 /// Returns the reason why a service cannot publish a port. A port that the service already
-/// publishes, from an earlier version, does not block updates: no node serves this port.
+/// publishes does not block updates: no node serves this port.
 pub fn refusal(
     wanted: &EndpointSpec,
     before: Option<&EndpointSpec>,

@@ -208,9 +208,8 @@ fn holder<'a>(tables: &'a Tables, key: &KeyId) -> Option<&'a Arc<Node>> {
     tables.nodes.values().find(|node| node.keys.contains(key))
 }
 
-/// Finds the node that presents an expired certificate, by its key. After a restored backup or an early version of
-/// swarmnet, the tables lack the keys of nodes that have not renewed since; the expired certificate identifies such
-/// nodes.
+/// Finds the node that presents an expired certificate, by its key. Stored tables may lack the keys of nodes that
+/// have not renewed since a restore; the expired certificate identifies such nodes.
 fn returning<'a>(
     tables: &'a Tables,
     issue_request: &IssueRequest,

@@ -113,7 +113,7 @@ fn the_ports_of_the_swarm_itself_are_refused_but_no_update_fails_by_them() {
     world.edit("web", |service| service.spec.endpoint.ports.push(port("2377:80")));
     let version = world.tables.services[&ServiceId::from_text("web")].version.0;
     let image = |spec: &mut ServiceSpec| spec.task.container.image = "nginx:2".to_owned();
-    assert!(updated(&world, version, image).is_ok(), "an earlier version has taken it");
+    assert!(updated(&world, version, image).is_ok(), "the stored spec has it");
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn settings(tables: &Tables) -> Option<Item> {
     let settings = Settings {
         cluster_id: cluster.id.clone(),
         data_path_port: cluster.data_path_port,
-        // Only listed, so it has the shape that every agent reads.
+        // Only listed; `encryption` says whether the mesh encrypts.
         ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
         encryption: tables.encryption_scope(),
         egress_sources: tables.egress_sources(),

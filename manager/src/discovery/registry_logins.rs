@@ -59,8 +59,8 @@ struct Group {
     account: Option<(String, String)>,
 }
 
-/// Returns the credentials of a service that others may use. Credentials from older versions have no
-/// origin, and count as the oldest for the service's registry.
+/// Returns the credentials of a service that others may use. Credentials without an origin
+/// count as the oldest for the service's registry.
 fn shared(service: &Service) -> Vec<(Group, Timestamp, SecretText)> {
     let previous = service.registry.previous.as_ref().filter(|login| login.origin.is_some());
     let logins = [

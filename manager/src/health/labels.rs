@@ -31,7 +31,7 @@ pub(super) fn early_start(
     ))
 }
 
-/// Returns a finding for a job whose schedule an older version has stored without a check.
+/// Returns a finding for a job whose stored schedule is invalid.
 pub(super) fn wrong_schedule(service: &Service) -> Option<Finding> {
     let error =
         service.spec.is_scheduled().then(|| service.spec.labels.check(SCHEDULE.name))?.err()?;

@@ -86,7 +86,7 @@ pub(super) fn label_findings(tables: &Tables) -> Vec<Finding> {
 }
 
 fn label_finding(mut node: Node) -> Option<Finding> {
-    // A leader of an earlier version sets labels without ending their record.
+    // A stored record may name labels that have been set since.
     lost_labels::forget_those_set(&mut node);
     if node.lost_labels.is_empty() {
         return None;

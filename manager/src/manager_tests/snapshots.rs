@@ -63,7 +63,7 @@ async fn a_manager_whose_disk_takes_no_snapshot_keeps_its_log_and_comes_back() {
     }
 }
 
-/// Leaves the files as version 0.1.0 did after a power failure during a snapshot transfer: a purged log, and an older
+/// Leaves the files as a power failure during a snapshot transfer may have stored them: a purged log, and an older
 /// snapshot.
 async fn lose_snapshot(host: &mut Host) {
     let raft = host.directory.path().join("raft");

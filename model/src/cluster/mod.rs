@@ -115,7 +115,7 @@ pub struct Cluster {
     pub data_path_port: u16,
     /// Next Raft id; ids are never reused.
     pub next_raft_id: u64,
-    /// True from the first policy label on. Older managers would ignore the labels, but they refuse this field.
+    /// True from the first policy label on. Until then, the nodes need no facts for policies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_policy: bool,
     #[serde(skip)]

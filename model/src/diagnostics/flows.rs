@@ -101,7 +101,7 @@ pub struct NodeFlows {
     pub lost: u64,
     /// Names of the node's present and former endpoints, by the hashes that other nodes show.
     pub own_names: BTreeMap<String, String>,
-    /// Time for which the node has counted, at least; `None` from an older node.
+    /// Time for which the node has counted, at least; `None` if it is unknown.
     pub counted_seconds: Option<u64>,
 }
 

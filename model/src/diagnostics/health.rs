@@ -15,7 +15,7 @@ use crate::{NodeState, Service, ServiceSpec, Tables};
 pub const OWN_HOST: &str = "this server";
 /// Separates the hosts of a finding that concerns several nodes.
 pub const HOST_SEPARATOR: &str = ", ";
-/// Beginning of the finding that ends with the output of a hook. Managers know the finding of any version by it.
+/// Beginning of the finding that ends with the output of a hook. Managers know the finding by it.
 pub const HOOK_FAILS: &str = "the floating-hook fails for ";
 
 /// Severity of a finding; the worst comes first.

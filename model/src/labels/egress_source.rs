@@ -89,7 +89,7 @@ impl EgressSource {
 }
 
 impl SourceNetwork<'_> {
-    /// Returns the source in the network's options. Earlier versions have stored invalid values, which count as absent.
+    /// Returns the source in the network's options. An invalid stored value counts as absent.
     pub fn source(&self) -> EgressSource {
         if self.is_internal {
             return EgressSource::default();

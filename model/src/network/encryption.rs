@@ -1,7 +1,4 @@
 //! Pure: encrypted networks: the keys of nodes, and the parts of a swarm that are encrypted.
-//!
-//! An older version must never mistake an encrypted network for an unencrypted one. `Network::encrypted`,
-//! `NetworkDocument` and `Backend::encrypted_gateway` ensure this.
 
 use std::fmt;
 

@@ -127,8 +127,7 @@ pub struct Network {
     /// tasks has ended.
     #[serde(default)]
     pub pending_delete: bool,
-    /// True if packets between nodes are encrypted. The spec's option is not enough: older managers
-    /// would read the network as a clear one, but they refuse this field.
+    /// True if packets between nodes are encrypted. The spec's option alone does not decide this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub encrypted: bool,
 }
@@ -151,7 +150,7 @@ mod tests {
             ..NetworkSpec::default()
         };
         assert_eq!(with("1450").task_mtu(), Some(1_400));
-        assert_eq!(with("70").task_mtu(), Some(68), "an older version stored such a value");
+        assert_eq!(with("70").task_mtu(), Some(68), "a stored network may have such a value");
         assert_eq!(NetworkSpec::default().task_mtu(), None);
         let mut encrypted = with("1500");
         encrypted.options.insert(ENCRYPTED_OPTION.to_owned(), "false".to_owned());

@@ -57,8 +57,7 @@ impl PublishRules {
     }
 }
 
-/// Rules as a document. Older agents read only the IPv4 lists, and an empty list as no rule. So a rule
-/// with only IPv6 prefixes has [`NOBODY`] there.
+/// Rules in a sent or stored view. A rule with only IPv6 prefixes has [`NOBODY`] in its IPv4 list.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct RulesDocument {
@@ -81,8 +80,7 @@ struct RulesDocument {
     by_port: Option<AddressesDocument>,
 }
 
-/// All addresses of a service that has labels for single ports. An older agent would open these ports like the
-/// others, so the fields that it reads have no address at all.
+/// All addresses of a service that has labels for single ports. The other fields then have no address.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct AddressesDocument {

@@ -12,7 +12,7 @@ use crate::secrets::secret_text::SecretText;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegistryLogin {
     pub credentials: SecretText,
-    /// `None` for credentials without a secret, from version 0.1 or from Docker Swarm.
+    /// `None` for credentials without a secret, such as those from Docker Swarm.
     pub origin: Option<LoginOrigin>,
 }
 

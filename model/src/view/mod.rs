@@ -136,8 +136,7 @@ impl NetworkItem {
     }
 }
 
-/// Network as a document. An encrypted network has another shape, and no flag: an older agent would
-/// ignore the flag, and send in clear text.
+/// Network in a sent or stored view. An encrypted network has another shape, and no flag.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum NetworkDocument {
@@ -251,7 +250,7 @@ pub struct Backend {
     pub attachments: Vec<Attachment>,
     /// Address of the task that is local to the task's node, to which the mesh delivers.
     pub gateway: Option<Ipv4Addr>,
-    /// Replaces `gateway` if the mesh must encrypt, so that an older entry node finds no backend.
+    /// Replaces `gateway` if the mesh must encrypt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encrypted_gateway: Option<Ipv4Addr>,
     /// True while only the wait for a listener keeps the task from being active. DNS names such a task,

@@ -24,7 +24,7 @@ const DEFAULT_REPLICAS: u64 = 1;
 pub(super) enum Change {
     Create,
     Restart,
-    /// Version 0.3 or another tool has deployed the service.
+    /// The deployed service has no record of its deploy, as after another tool.
     Unknown,
     /// Only the replicas or the constraints differ, so the containers that still fit keep running.
     Reschedule,

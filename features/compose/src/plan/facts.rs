@@ -136,7 +136,7 @@ fn evidence(
         .mounts
         .iter()
         .filter(|known| known.service == key && may_exist(known, observed));
-    // Version 0.3 did not name the volumes of an image. After a rollback to such a spec, only the record has the data.
+    // A stored spec may not name the volumes of its image. After a rollback to such a spec, only the record has the data.
     let server = deployed.filter(|deployed| !deployed.is_job() && !service.is_job());
     let mut of_tasks =
         mounts_of(&server.map(|server| observed.containers_of(server)).unwrap_or_default());
@@ -217,7 +217,7 @@ fn is_same_source(local: &Path, used: &str, observed: &Observed) -> bool {
     let mounts = observed.record.mounts.iter().filter(|known| known.source == used);
     let recorded: Vec<_> = mounts.filter_map(|known| known.relative_path.as_ref()).collect();
     if recorded.is_empty() {
-        // Docker Compose or version 0.3 has mounted it. A path that begins with `..` never matches.
+        // The mount has no record, as under Docker Compose. A path that begins with `..` never matches.
         return Path::new(used).ends_with(relative);
     }
     recorded.contains(&&relative)

@@ -159,7 +159,7 @@ fn noted<'s>(service: &'s DeployedService, label: &str) -> Option<&'s str> {
 fn has_name(service: &DeployedService, name: &str, is_built: bool) -> bool {
     let reference = &service.container().image;
     if registry(reference) == BUILT_IMAGES {
-        // Version 0.3 copied only built images, and did not note their names.
+        // A deployed service may use a built image without a note of its name.
         return service
             .label(NAME_LABEL)
             .map_or(is_built, |noted| canonical(noted) == canonical(name));
@@ -195,7 +195,7 @@ fn is_outdated(name: &str, observed: &Observed) -> bool {
     may_be_older && !observed.fetched.contains_key(&canonical(name))
 }
 
-/// True if the containers of Docker Compose may remain from a takeover by version 0.3, which kept no record.
+/// True if the containers of Docker Compose may remain from a takeover that has left no record.
 fn may_be_leftover(observed: &Observed) -> bool {
     let nodes = observed.compose_nodes();
     let containers = nodes.into_iter().flat_map(|node| observed.compose_containers(node));

@@ -792,7 +792,7 @@ fn the_name_of_the_old_container_stays_but_restarts_no_earlier_service() {
     world.observed.services.clear();
     assert_eq!(aliases(world.deploy()), json!(["shop_db_2"]), "the record has it");
     world.observed.services[0].spec.task_template.networks.clear();
-    assert_eq!(aliases(world.deploy()), Value::Null, "version 0.4 has deployed it");
+    assert_eq!(aliases(world.deploy()), Value::Null, "it was deployed without the alias");
     world.observed.services.clear();
     assert_eq!(aliases(world.deploy()), json!(["shop-db-1"]));
     assert!(world.observed.record.container_names.is_empty(), "this name needs no record");
