@@ -4,7 +4,7 @@ use swarmnet_tests::harness::engine::Engine;
 
 use crate::lab::{Lab, address, assert_contains, wait_for};
 use crate::platforms::products::swarmnet;
-use crate::support::releases::{Installation, Release, current_program};
+use crate::support::releases::{Installation, await_takeover, current_program};
 use crate::support::vip_client::{Client, Line};
 
 const NODE: &str = "node01";
@@ -53,7 +53,6 @@ pub(crate) fn reach_ports_on_a_configured_node(lab: &Lab) {
 
 pub(crate) fn obey_the_output_rules_of_the_node(lab: &Lab) {
     lab.form();
-    // In a mixed lab, node02 runs the last release, so a trace that ends there is inconclusive.
     lab.create("--name far --constraint node.hostname==master --publish 8080:80 whoami");
     let is_served = |user: u32, port: u16| {
         let line = format!("setpriv --reuid {user} curl -sf -m 3 http://127.0.0.1:{port}/");
@@ -132,9 +131,9 @@ pub(crate) fn with_a_firewall_see_the_vip(lab: &Lab) {
     assert!(!reaches_db(), "a rule rejects the VIP");
 }
 
-pub(crate) fn keep_their_connections_in_an_upgrade(engine: Engine, release: Release) {
-    let installation = Installation::of(&release.program());
-    let lab = &installation.start_swarm(engine, &release.lab_name("local"), &[]);
+pub(crate) fn keep_their_connections_in_an_upgrade(engine: Engine) {
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine, "local", &[]);
     let ports = "--publish 8080:80 --publish 8080:80/udp";
     lab.create(&format!("--name far --constraint node.hostname==node02 {ports} whoami"));
     lab.await_page(NODE, "http://127.0.0.1:8080/");
@@ -150,9 +149,9 @@ pub(crate) fn keep_their_connections_in_an_upgrade(engine: Engine, release: Rele
 
     installation.replace(&current_program());
     lab.restart_daemon(NODE);
-    // Only this version serves a caller that is bound to a loopback address.
+    await_takeover(lab, NODE);
     let bound = "curl -sf -m 3 --interface 127.0.0.1 http://127.0.0.1:8080/";
-    wait_for("the new programs", || lab.sh(NODE, bound).ok());
+    wait_for("a caller that is bound to a loopback address", || lab.sh(NODE, bound).ok());
     await_answers();
     datagrams.finish(lab);
     let mut failures = stream.finish(lab);

@@ -1,7 +1,6 @@
 //! Direct routing as the switch sees it: which packets go without VXLAN, and what their connections notice.
 //!
-//! The service `caller` runs on master, which is also the entry node, and `server` runs on node01. So the cases
-//! also apply if node02 has an older release.
+//! The service `caller` runs on master, which is also the entry node, and `server` runs on node01.
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use swarmnet_agent::netlink::wireguard::Wireguard;
 use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::engine::Engine;
-use swarmnet_tests::harness::variant::OLDER_NODE;
+use swarmnet_tests::harness::variant::{OLDER_NODE, last_release};
 
 use crate::lab::{CLIENT, DEADLINE, Lab, SLEEPER, assert_contains, until, wait_for, within};
 use crate::mesh::ipv6::{CLIENT6, change_addresses};
@@ -17,7 +16,6 @@ use crate::platforms::products::swarmnet;
 use crate::support::echo_client::{ECHO_SERVER, Echo, Transfer};
 use crate::support::frames::{COPIES, IPV4, Mac, ROGUE, ethernet, send_from_host, udp};
 use crate::support::port_counters::{PortCounters, Way, rules_for_task_addresses};
-use crate::support::releases::Release;
 use crate::support::vip_client::call;
 
 /// Node and name of a service with one task.
@@ -401,11 +399,11 @@ pub(crate) fn in_a_cloud_falls_back(engine: Engine) {
     lab.stop();
 }
 
-pub(crate) fn spares_an_older_node(engine: Engine, release: Release) {
+pub(crate) fn works_with_the_last_release(engine: Engine) {
     const OLDER: Task = (OLDER_NODE, "older");
-    let program = format!("{OLDER_NODE}={}", release.program().display());
+    let program = format!("{OLDER_NODE}={}", last_release().display());
     let options = ["--swarm", "--swarmnet-on", &program];
-    let lab = &Lab::on_engine(engine, &release.lab_name("direct"), &options);
+    let lab = &Lab::on_engine(engine, "direct", &options);
     let of_older_node = PortCounters::add(lab, OLDER_NODE);
     set(lab, "true");
     let server = create_pair(lab, WEB_SERVER).to_string();
@@ -416,10 +414,10 @@ pub(crate) fn spares_an_older_node(engine: Engine, release: Release) {
     await_way(&counters, Way::Direct, "the overlay", from_task(lab, CALLER, &server, &caller));
     await_way(&counters, Way::Direct, "the mesh", from_outside(lab, ENTRY, CLIENT));
 
-    assert_only_tunnel(&of_older_node, "calls to it", from_task(lab, CALLER, &older, &caller));
-    assert_only_tunnel(&of_older_node, "its calls", from_task(lab, OLDER, &server, &older));
+    await_way(&of_older_node, Way::Direct, "calls to it", from_task(lab, CALLER, &older, &caller));
+    await_way(&of_older_node, Way::Direct, "its calls", from_task(lab, OLDER, &server, &older));
     for entry in ["10.20.20.100:8081", "10.20.20.120:8080"] {
-        assert_only_tunnel(&of_older_node, entry, from_outside(lab, entry, CLIENT));
+        await_way(&of_older_node, Way::Direct, entry, from_outside(lab, entry, CLIENT));
     }
     let view = lab.ok(OLDER_NODE, &["swarmnet", "debug", "drops", "-o", "json"]);
     let view: serde_json::Value = serde_json::from_str(&view).unwrap();
@@ -432,7 +430,6 @@ pub(crate) fn spares_an_older_node(engine: Engine, release: Release) {
     assert!(others.is_empty(), "the older node has dropped packets: {others:?}");
 
     // This comes last, because a node counts late answers to a connectivity test as drops.
-    await_words(lab, "connectivity test", "ways of these paths: 2 direct, 4 VXLAN");
-    await_words(lab, "connectivity test", "node02 runs a release without direct routing");
+    await_words(lab, "connectivity test", "ways of these paths: 6 direct");
     lab.stop();
 }

@@ -1,55 +1,24 @@
-//! Earlier releases of swarmnet, and labs whose nodes change their version.
+//! Labs whose nodes change between the last release and the program under test.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use swarmnet_tests::harness::engine::Engine;
-use swarmnet_tests::harness::variant::program_of_release;
+use swarmnet_tests::harness::variant::last_release;
 use tempfile::TempDir;
 
-use crate::lab::{Lab, binaries};
-
-/// A version that `tests/build-previous.sh` builds; `tests/releases.sh` has the commits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Release {
-    /// The oldest supported version. It has no policies, and other layouts of the maps.
-    V0_2,
-    /// Feature level 12. Its published ports bypass the firewall.
-    Early0_3,
-    /// Feature level 23.
-    Middle0_3,
-    /// Feature level 27.
-    V0_3,
-    /// Version 0.4, with feature level 32.
-    Last,
-}
-
-impl Release {
-    /// Returns the argument for `tests/build-previous.sh`.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::V0_2 => "0.2",
-            Self::Early0_3 => "early-0.3",
-            Self::Middle0_3 => "middle-0.3",
-            Self::V0_3 => "0.3",
-            Self::Last => "last",
-        }
-    }
-
-    /// Returns the release's program. `PREVIOUS` replaces that of the last release.
-    pub(crate) fn program(self) -> PathBuf {
-        program_of_release(self.name())
-    }
-
-    /// Returns a name for a lab: a case may run with two releases at the same time.
-    pub(crate) fn lab_name(self, subject: &str) -> String {
-        format!("{subject}{}", self as u8)
-    }
-}
+use crate::lab::{Lab, binaries, wait_for};
 
 /// Returns the program under test.
 pub(crate) fn current_program() -> PathBuf {
     binaries().join("swarmnet")
+}
+
+/// Waits until a restarted daemon has replaced the BPF programs of the other version.
+pub(crate) fn await_takeover(lab: &Lab, host: &str) {
+    wait_for("the end of the old programs", || {
+        lab.sh(host, "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
+    });
 }
 
 /// The file from which all daemons of a lab start.
@@ -59,11 +28,11 @@ pub(crate) struct Installation {
 }
 
 impl Installation {
-    pub(crate) fn of(program: &Path) -> Self {
+    pub(crate) fn of_last_release() -> Self {
         let directory = tempfile::tempdir_in(binaries()).unwrap();
         let installation =
             Self { program: directory.path().join("swarmnet"), _directory: directory };
-        installation.replace(program);
+        installation.replace(&last_release());
         installation
     }
 

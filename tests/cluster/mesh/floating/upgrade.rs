@@ -1,4 +1,4 @@
-//! Nodes of an earlier release and of this one choose one holder together.
+//! Nodes of the last release and of this one choose one holder together.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::floating::{holder, holders};
 
-use super::{ADDRESS, LABEL, PORT, await_status, create, move_to, others, wait_until_healthy};
-use crate::lab::{HOSTS, assert_contains, wait_for, within};
-use crate::support::releases::{Installation, Release, current_program};
+use super::{ADDRESS, PORT, await_status, create, move_to, others, wait_until_healthy};
+use crate::lab::{HOSTS, wait_for, within};
+use crate::support::releases::{Installation, current_program};
 
-pub(crate) fn keeps_one_holder(engine: Engine, release: Release) {
-    let installation = Installation::of(&release.program());
-    let lab = &installation.start_swarm(engine, &release.lab_name("holders"), &[]);
+pub(crate) fn keeps_one_holder(engine: Engine) {
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine, "holders", &[]);
     create(lab, ADDRESS, "--constraint node.hostname==master");
     move_to(lab, "node01", &[ADDRESS]);
     installation.replace(&current_program());
@@ -26,17 +26,11 @@ pub(crate) fn keeps_one_holder(engine: Engine, release: Release) {
     assert_eq!(holders(lab, &HOSTS, ADDRESS), ["node01"]);
     ["node02", "node01"].into_iter().for_each(|host| move_to(lab, host, &[ADDRESS]));
     load.assert_no_failure("upgrades, and handovers between both releases");
-    if release == Release::Early0_3 {
-        let in_host_mode = format!(
-            "service create -p mode=host,published=81,target=80 --label {LABEL}={ADDRESS} whoami"
-        );
-        assert_contains(&lab.refused("master", &in_host_mode), "upgrade node02");
-    }
 
     for failing in ["node01", "node02"] {
         move_to(lab, failing, &[ADDRESS]);
         let mut open = client.connect(10);
-        // Early 0.3 copies connections five times a second.
+        // Meanwhile, the standbys get copies of the connections.
         assert!(!within(Duration::from_secs(3), || holders(lab, &HOSTS, ADDRESS) != [failing]));
         lab.lab_ok(&["pause", failing, "host"]);
         let next = holder(lab, &others(failing), ADDRESS);

@@ -5,7 +5,6 @@ pub(crate) mod names;
 pub(crate) mod page;
 pub(crate) mod rules;
 pub(crate) mod trust;
-pub(crate) mod versions;
 
 use swarmnet_model::diagnostics::flows::Flows;
 

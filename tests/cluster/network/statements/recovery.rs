@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::variant::last_release;
 
 use super::{all_paths_work, create_all, create_on_every_server, remove_networks};
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, wait_for};
 use crate::services::updates::assert_lost_nothing;
-use crate::support::releases::{Installation, Release, current_program};
+use crate::support::releases::{Installation, await_takeover, current_program};
 use crate::support::vip_client::{Client, call, container};
 
 /// Longer than the 300 s after which a bridge of Linux forgets an address.
@@ -54,10 +55,8 @@ fn a_server_without_a_tunnel_takes_no_task_and_recovers(lab: &Lab) {
     let server = container(lab, "node01", "late");
     let place = "--constraint node.hostname==node02";
     lab.docker(&format!("service create -dq --name deaf --network all {place} {SLEEPER}"));
-    wait_for("an error that names the tunnel", || {
-        lab.docker("service ps deaf --no-trunc --format {{.Error}}").contains("swn-vx")
-    });
-    assert_contains(&lab.docker("service ls --filter name=deaf"), "0/1");
+    wait_for("an error that names the tunnel", || lab.task_errors("deaf").contains("swn-vx"));
+    assert_eq!(lab.replicas("deaf"), (0, 1));
     lab.ok("node02", &["ip", "link", "del", "rival"]);
     let vip = format!("{} 80", lab.vip("late"));
     wait_for("the same task by its VIP", || call(lab, "node02", "every", &vip) == server);
@@ -77,12 +76,12 @@ pub(crate) fn silence_after_a_cut(lab: &Lab) {
     assert!(answers("node01") && answers("master"), "the first packets after the silence");
 }
 
-/// Upgrades one node after the other under load, and downgrades a manager.
-pub(crate) fn mixed_versions(engine: Engine, release: Release) {
-    let old = release.program();
+/// Upgrades three managers one after the other, and downgrades one. No request may fail meanwhile.
+pub(crate) fn mixed_versions(engine: Engine) {
+    let old = last_release();
     let new = current_program();
-    let installation = Installation::of(&old);
-    let lab = installation.start_swarm(engine, &release.lab_name("upgrade"), &["--managers", "3"]);
+    let installation = Installation::of_last_release();
+    let lab = installation.start_swarm(engine, "upgrade", &["--managers", "3"]);
     create_on_every_server(&lab);
     lab.create("--name front --replicas 3 --publish 8094:80 --label swarmnet.shm-size=1g whoami");
     lab.create("--name sticky --replicas 3 --publish 8095:80 --label swarmnet.publish.sticky=client whoami");
@@ -105,9 +104,7 @@ pub(crate) fn mixed_versions(engine: Engine, release: Release) {
         installation.replace(version);
         lab.restart_daemon(host);
         wait_for("three ready nodes", || lab.ready_nodes() == 3);
-        wait_for("the end of the old programs", || {
-            lab.sh(host, "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
-        });
+        await_takeover(&lab, host);
         all_paths_work(&lab);
         wait_for("the same task for a client through every node", || nodes_agree(&lab));
         lab.docker(&format!("service update --detach --label-add step={step} front"));

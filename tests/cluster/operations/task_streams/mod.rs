@@ -69,7 +69,7 @@ pub(crate) fn are_guarded_and_logged(lab: &Lab) {
     ] {
         assert_contains(&lab.lab_ok(&["logs", host, "daemon"]), text);
     }
-    for path in ["capture", "port/forward", "port/connect", "task-stream", "task-connection"] {
+    for path in ["capture", "port/connect", "task-stream", "task-connection"] {
         assert_eq!(lab.api("master", &format!("GET /swarm/{path}"), "").0, 404);
     }
     assert_contains(

@@ -8,7 +8,7 @@ use swarmnet_tests::harness::packages;
 use super::{Project, upgrade};
 use crate::lab::{Lab, assert_contains, wait_for};
 use crate::support::console;
-use crate::support::releases::{Installation, Release};
+use crate::support::releases::Installation;
 
 const DEPLOY: &str = "swarmnet compose deploy --build";
 const VARIABLES: &str = "DB_PASSWORD='se$ret'\n\
@@ -133,15 +133,15 @@ pub(crate) fn goes_live(lab: &Lab) {
 }
 
 /// Users can redeploy their earlier copy of the example, and replace it with the present one.
-pub(crate) fn survives_an_upgrade(engine: Engine, release: Release) {
-    let installation = Installation::of(&release.program());
-    let lab = &installation.start_swarm(engine, &release.lab_name("https"), &[]);
+pub(crate) fn survives_an_upgrade(engine: Engine) {
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine, "https", &[]);
     let project = prepare(lab);
     let copy_example = format!("cp {EXAMPLE}/* .");
     project.run(&copy_example);
     project.write("compose.yaml", include_str!("https_previous.yaml"));
     project.run("echo DOMAIN=shop.example.com >>.env; echo FLOATING_ADDRESS=10.20.20.200 >>.env");
-    upgrade::deploy_with(&project, release);
+    upgrade::deploy_with_last_release(&project);
     wait_for("HTTPS", || lab.sh("client", REQUEST).ok());
     let serial = certificate_serial(lab);
     let redeploy = || {

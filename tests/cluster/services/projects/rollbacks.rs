@@ -1,11 +1,12 @@
 //! Rollbacks after failed deploys, unchanged deploys and rebuilds.
 
 use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::variant::last_release;
 
 use super::images::{await_state, build_version, engine};
 use super::{DEPLOY, Project};
 use crate::lab::{Lab, Ran};
-use crate::support::releases::{Installation, Release, current_program};
+use crate::support::releases::{Installation, current_program};
 
 /// The migration succeeds only for releases below 3.
 const PROJECT: &str = r#"
@@ -106,15 +107,15 @@ pub(crate) fn find_the_image_after_a_rebuild(lab: &Lab) {
     await_state(lab, "the release of all images", || held().is_some_and(|tags| tags.is_empty()));
 }
 
-/// An earlier release begins three updates. Their first new tasks crash under this version, or keep running.
-pub(crate) fn end_the_updates_of_an_earlier_release(engine_version: Engine, release: Release) {
+/// The last release begins three updates. Their first new tasks crash under this version, or keep running.
+pub(crate) fn end_the_updates_of_an_earlier_release(engine_version: Engine) {
     const SERVICES: [(&str, &str); 3] = [
         ("good", "--update-monitor 1s --update-delay 20s"),
         ("early", "--update-monitor 10m --update-delay 10m"),
         ("late", "--update-monitor 1s --update-delay 10m"),
     ];
-    let installation = Installation::of(&release.program());
-    let lab = &installation.start_swarm(engine_version, &release.lab_name("updates"), &[]);
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine_version, "updates", &[]);
     let containers = |service: &str, version: u32| {
         let filters = format!("--filter name={service} --filter label=version={version}");
         engine(lab, "node01", &format!("ps --quiet {filters}"))
@@ -151,8 +152,8 @@ pub(crate) fn end_the_updates_of_an_earlier_release(engine_version: Engine, rele
     });
     await_update(lab, "late", "updating");
 
-    println!("the earlier release reads the records");
-    installation.replace(&release.program());
+    println!("the last release reads the records");
+    installation.replace(&last_release());
     lab.restart_daemon("master");
     await_update(lab, "early", "rollback_completed");
     lab.docker("service rollback --detach good");
@@ -162,6 +163,5 @@ pub(crate) fn end_the_updates_of_an_earlier_release(engine_version: Engine, rele
 }
 
 fn await_update(lab: &Lab, service: &str, state: &str) {
-    let command = format!("docker service inspect {service} --format {{{{.UpdateStatus.State}}}}");
-    await_state(lab, state, || lab.sh("master", &command).stdout.trim() == state);
+    await_state(lab, state, || lab.update_state(service) == state);
 }

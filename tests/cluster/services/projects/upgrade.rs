@@ -1,10 +1,11 @@
-//! A project that an earlier release has deployed keeps all its data.
+//! A project that the last release has deployed keeps all its data.
 
 use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::variant::last_release;
 
 use super::{DEPLOY, Project, store};
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
-use crate::support::releases::{Installation, Release, current_program};
+use crate::support::releases::{Installation, current_program};
 
 /// This service has only the image's volume, and runs on another node than the command.
 const CACHE: &str = r#"
@@ -17,14 +18,14 @@ services:
     deploy: {placement: {constraints: [node.role==worker]}}
 "#;
 
-pub(crate) fn keeps_data(engine: Engine, release: Release) {
-    let installation = Installation::of(&release.program());
-    let lab = &installation.start_swarm(engine, &release.lab_name("project"), &[]);
+pub(crate) fn keeps_data(engine: Engine) {
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine, "project", &[]);
     let project = Project::new(lab);
     store::publish_image(lab, "master", "1");
     project.write("compose.yaml", store::FILE);
     project.write("compose.override.yaml", CACHE);
-    deploy_with(&project, release);
+    deploy_with_last_release(&project);
     store::write_data(&project, store::TASK);
     project.run("docker exec shop_cache.1 sh -c 'echo cached >/declared/data'");
 
@@ -61,13 +62,13 @@ networks: {default: {attachable: true, labels: {team: red}, driver_opts: {com.do
 volumes: {data: {labels: {team: red}}}
 "#;
 
-pub(crate) fn restarts_nothing(engine: Engine, release: Release) {
-    let installation = Installation::of(&release.program());
-    let lab = &installation.start_swarm(engine, &release.lab_name("unchanged"), &[]);
+pub(crate) fn restarts_nothing(engine: Engine) {
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine, "unchanged", &[]);
     let project = Project::new(lab);
     project.write("Dockerfile", "FROM busybox\nVOLUME /declared\n");
     project.write("compose.yaml", VARIED);
-    deploy_with(&project, release);
+    deploy_with_last_release(&project);
     upgrade_nodes(lab, &installation);
     let tasks = || project.run("docker stack ps --quiet shop | sort");
     let before = tasks();
@@ -77,8 +78,8 @@ pub(crate) fn restarts_nothing(engine: Engine, release: Release) {
     lab.stop();
 }
 
-pub(super) fn deploy_with(project: &Project<'_>, release: Release) {
-    project.run(&format!("{} compose deploy", release.program().display()));
+pub(super) fn deploy_with_last_release(project: &Project<'_>) {
+    project.run(&format!("{} compose deploy", last_release().display()));
 }
 
 pub(super) fn upgrade_nodes(lab: &Lab, installation: &Installation) {
