@@ -62,7 +62,7 @@ pub(crate) fn one_that_stops_loses_its_tasks_until_it_is_back(lab: &Lab) {
     let version = || lab.docker("node inspect -f {{.Description.Engine.EngineVersion}} node02");
     wait_for("the managers know of the engine", || !version().trim().is_empty());
     lab.docker("service scale --detach web=6");
-    wait_for("six run", || lab.docker("service ls --format {{.Replicas}}").trim() == "6/6");
+    lab.await_replicas("web", 6);
     let on_node02 = "service ps -q --filter node=node02 --filter desired-state=running web";
     assert_eq!(lab.docker(on_node02).lines().count(), 2);
 }

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::lab::{HOSTS, Lab, assert_contains, until};
+use crate::lab::{HOSTS, Lab, Socket, assert_contains, until};
 
 /// Options of `docker service create`, the image and its arguments; where and what
 /// `docker inspect` shows then. Of lists and objects only the named members are compared.
@@ -239,15 +239,13 @@ fn is_shown(lab: &Lab, host: &str, service: &str, wanted: &Value) {
     let mut last = String::new();
     let reached = until(|| {
         let Some(id) = container(lab, host, service) else { return false };
-        let seen = engine(lab, host, &["inspect", &id]);
-        let seen: Value = serde_json::from_str(&seen).unwrap();
-        let seen = &seen[0];
+        let seen: Value = lab.get(host, Socket::Engine, &format!("/containers/{id}/json")).unwrap();
         let label = |key: &str| seen["Config"]["Labels"][key].as_str().unwrap_or("?").to_owned();
         let wanted = wanted
             .to_string()
             .replace("<node>", &label("com.docker.swarm.node.id"))
             .replace("<task>", &label("com.docker.swarm.task.id"));
-        match missing(&serde_json::from_str(&wanted).unwrap(), seen, "") {
+        match missing(&serde_json::from_str(&wanted).unwrap(), &seen, "") {
             Some(what) => last = what,
             None => return true,
         }
@@ -259,9 +257,7 @@ fn is_shown(lab: &Lab, host: &str, service: &str, wanted: &Value) {
 
 /// Returns the running container of a service.
 fn container(lab: &Lab, host: &str, service: &str) -> Option<String> {
-    let filter = format!("label=com.docker.swarm.service.name={service}");
-    let ids = engine(lab, host, &["ps", "-q", "--no-trunc", "--filter", &filter]);
-    ids.lines().next().map(str::to_owned)
+    lab.containers_of(host, service).into_iter().next().map(|container| container.id)
 }
 
 /// Returns the first thing wanted that is not there; `None` if everything is.

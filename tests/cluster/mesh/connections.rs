@@ -53,7 +53,7 @@ pub(crate) fn are_served_while_tasks_come_and_go(lab: &Lab) {
             lab.docker(&format!("service update --quiet {options} who"));
         }
         lab.docker("node update --availability drain node02");
-        let empty = || lab.lab_ok(&["engine", "node02", "--", "ps", "-q"]).is_empty();
+        let empty = || lab.containers("node02").is_empty();
         wait_for("no task on the drained node", empty);
         lab.docker("node update --availability active node02");
     }

@@ -85,10 +85,9 @@ pub(crate) fn scaling_down_loses_no_request(lab: &Lab) {
     lab.form();
     lab.create("--name who --replicas 6 --publish 8080:80 whoami");
     let client = lab.spawn("client", &["sh", "-c", REQUESTS, "node01"]);
-    for replicas in ["5", "3", "1", "4", "2"] {
+    for replicas in [5, 3, 1, 4, 2] {
         lab.docker(&format!("service update --quiet --detach --replicas {replicas} who"));
-        let want = format!("{replicas}/{replicas}");
-        wait_for("the replicas", || lab.docker("service ls --format {{.Replicas}}").trim() == want);
+        lab.await_replicas("who", replicas);
     }
     let output = client.wait_with_output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), "0", "failed requests");

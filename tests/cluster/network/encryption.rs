@@ -48,7 +48,7 @@ fn swarmnet(lab: &Lab, command: &str) -> String {
 }
 
 fn every_command_names_the_reason(lab: &Lab) {
-    let error = || lab.docker("service ps --no-trunc --format {{.Error}} safe_web");
+    let error = || lab.task_errors("safe_web");
     let text = format!(
         "no suitable node (no WireGuard on 3 nodes): no encryption ({REASON}) on master, node01, node02"
     );

@@ -95,9 +95,7 @@ fn a_tunnel_below_the_mtu_of_ipv6_carries_trains(lab: &Lab) {
 
 fn managers_elect_by_ipv6(lab: &Lab) {
     lab.docker("node promote node01 node02");
-    let states =
-        |host| lab.on(host, &["docker", "node", "ls", "--format", "{{.ManagerStatus}}"]).stdout;
-    wait_for("three managers", || states("node02").matches("Reachable").count() == 2);
+    wait_for("three managers", || lab.followers_at("node02") == 2);
     lab.lab_ok(&["kill", "master", "daemon"]);
     wait_for("a new leader", || lab.sh("node02", "docker service scale -d caller=0").ok());
 }

@@ -15,16 +15,8 @@ fn on(host: &str) -> String {
 
 /// Addresses of a service's running tasks, in order, behind an `ok`.
 fn tasks_of(lab: &Lab, service: &str) -> String {
-    let list = lab.docker(&format!("service ps -q --filter desired-state=running {service}"));
-    let format = "{{(index (index .NetworksAttachments 0).Addresses 0)}}";
-    let mut found: Vec<std::net::Ipv4Addr> = list
-        .lines()
-        .map(|task| {
-            let inspect = ["docker", "inspect", "--type", "task", "-f", format, task];
-            let address = lab.ok("master", &inspect);
-            address.trim().split('/').next().unwrap().parse().unwrap()
-        })
-        .collect();
+    let mut found: Vec<std::net::Ipv4Addr> =
+        lab.task_addresses(service).iter().map(|address| address.parse().unwrap()).collect();
     found.sort_unstable();
     found.iter().fold("ok".to_owned(), |text, addr| format!("{text} {addr}"))
 }
@@ -88,7 +80,7 @@ pub(crate) fn a_member_is_found_before_it_is_healthy(lab: &Lab) {
         on("node01")
     ));
     let virtual_address = || format!("ok {}", lab.vip("member"));
-    wait_for("the task starts", || lab.docker("service ps member").contains("Starting"));
+    wait_for("the task starts", || lab.tasks_in_state("member", "starting") > 0);
     let own = format!("ok {}", crate::network::overlay::address_of(lab, "member"));
     wait_for("the starting task by its name", || ask(lab, "node02", "caller", "member") == own);
     wait_for("the service, once it has a healthy task", || {
@@ -243,11 +235,7 @@ pub(crate) fn dockers_address_is_the_resolvers(lab: &Lab) {
     // The engine writes its rules anew when it comes back.
     lab.lab_ok(&["stop", "node02", "engine"]);
     lab.lab_ok(&["start", "node02", "engine"]);
-    let filter = "label=com.docker.swarm.service.name=caller";
-    wait_for("a new task", || {
-        let running = lab.lab(&["engine", "node02", "--", "ps", "-q", "--filter", filter]);
-        running.ok() && !running.stdout.trim().is_empty()
-    });
+    wait_for("a new task", || !lab.containers_of("node02", "caller").is_empty());
     assert_eq!([asks("udp"), asks("tcp")], [answer.as_str(), answer.as_str()]);
 }
 
@@ -281,13 +269,13 @@ pub(crate) fn a_task_finds_its_own_address_first(lab: &Lab) {
     // By its name this network comes after the one on the way out.
     lab.docker("network create --driver overlay --subnet 10.88.0.0/24 zz-members");
     lab.create(&format!("--name member --network zz-members --replicas 9 {SLEEPER}"));
-    let filter = "label=com.docker.swarm.service.name=member";
     let mut seen = 0;
     for host in HOSTS {
-        let engine = |args: &[&str]| lab.lab_ok(&[&["engine", host, "--"], args].concat());
-        for container in engine(&["ps", "-q", "--filter", filter]).lines() {
+        for container in lab.containers_of(host, "member") {
             let look = "hostname -i; ip -4 -o address | grep -v ' lo '";
-            let text = engine(&["exec", container, "sh", "-c", look]);
+            let ran = lab.exec(host, &container.id, &["sh", "-c", look]);
+            assert!(ran.ok(), "{}", ran.text());
+            let text = ran.stdout;
             let mut lines = text.lines();
             let own = lines.next().unwrap().trim();
             assert!(own.starts_with("10.88.0."), "not its address alone: {text}");

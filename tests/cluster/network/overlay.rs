@@ -4,9 +4,10 @@ use crate::lab::{Lab, SLEEPER, assert_contains, wait_for};
 
 /// Runs a shell line in the container of a service's task on a node.
 pub(crate) fn inside(lab: &Lab, node: &str, service: &str, line: &str) -> String {
-    let filter = format!("label=com.docker.swarm.service.name={service}");
-    let id = lab.lab_ok(&["engine", node, "--", "ps", "-q", "--filter", &filter]);
-    lab.lab(&["engine", node, "--", "exec", id.trim(), "sh", "-c", line]).text()
+    match &lab.containers_of(node, service)[..] {
+        [container] => lab.exec(node, &container.id, &["sh", "-c", line]).text(),
+        containers => format!("error: {} containers", containers.len()),
+    }
 }
 
 fn pair(lab: &Lab) {
@@ -18,11 +19,8 @@ fn pair(lab: &Lab) {
 }
 
 pub(crate) fn address_of(lab: &Lab, service: &str) -> String {
-    let task = lab.docker(&format!("service ps -q --filter desired-state=running {service}"));
-    let format = "{{(index (index .NetworksAttachments 0).Addresses 0)}}";
-    let inspect =
-        lab.ok("master", &["docker", "inspect", "--type", "task", "-f", format, task.trim()]);
-    inspect.trim().split('/').next().unwrap().to_owned()
+    let [address] = lab.task_addresses(service).try_into().expect("one task");
+    address
 }
 
 pub(crate) fn tasks_talk_over_an_overlay(lab: &Lab) {

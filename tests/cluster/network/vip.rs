@@ -27,15 +27,9 @@ fn vip(lab: &Lab, service: &str) -> String {
     vips(lab, service).remove(0)
 }
 
-fn scale(lab: &Lab, service: &str, replicas: usize) {
+fn scale(lab: &Lab, service: &str, replicas: u64) {
     lab.docker(&format!("service update --quiet --detach --replicas {replicas} {service}"));
-    wait_for_replicas(lab, service, replicas);
-}
-
-fn wait_for_replicas(lab: &Lab, service: &str, replicas: usize) {
-    let list = format!("service ls --filter name={service} --format {{{{.Replicas}}}}");
-    let want = format!("{replicas}/{replicas}");
-    wait_for("the replicas", || lab.docker(&list).trim() == want);
+    lab.await_replicas(service, replicas);
 }
 
 /// Ways to call: by TCP, by UDP with and without a peer, past the sockets, and from IPv6 sockets.
@@ -237,7 +231,7 @@ pub(crate) fn udp_moves_to_a_living_backend(lab: &Lab) {
             let now = containers(lab, "node01", "echo");
             now.len() == 2 && !now.contains(victim)
         });
-        wait_for_replicas(lab, "echo", 2);
+        lab.await_replicas("echo", 2);
     }
     for client in clients {
         let name = client.name.clone();

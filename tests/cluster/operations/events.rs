@@ -89,7 +89,7 @@ pub(crate) fn follow_a_manager_that_starts_later(lab: &Lab) {
         has_received("volume create probe")
     });
     for name in ["promoted", "promoted-again"] {
-        let is_manager = || lab.sh("node01", "docker node ls").ok();
+        let is_manager = || lab.manages("node01");
         lab.docker("node promote node01");
         wait_for("a manager on node01", is_manager);
         lab.docker(&format!("network create --driver overlay {name}"));

@@ -63,9 +63,7 @@ pub(crate) fn shows_only_allowed_fields(lab: &Lab) {
     let (status, text) =
         lab.post("/services/create", &marked_spec(secret.trim(), config.trim()).to_string());
     assert_eq!(status, 201, "{text}");
-    wait_for("the marker in the task's error", || {
-        lab.docker("service ps --no-trunc app").contains("marker")
-    });
+    wait_for("the marker in the task's error", || lab.task_errors("app").contains("marker"));
     lab.create(&format!("--name reader {READER} --secret marker {SLEEPER}"));
     lab.docker("service update --detach --label-add previous=spec reader");
     let (socket, task) = (socket(lab, "reader"), lab.docker("service ps --quiet app"));

@@ -118,7 +118,7 @@ pub(crate) fn spare_a_sole_writer_that_is_cut_off(lab: &Lab) {
     connections.extend(outside.connect(1));
     let load = outside.load();
     lab.lab_ok(&["cut", "master", "node01"]);
-    wait_for("a node that is down", || lab.docker("node ls").contains("Down"));
+    wait_for("a node that is down", || lab.nodes_in_state("down") > 0);
     assert_contains(&lab.docker("service ps db"), "Pending");
     connections.extend(from_task(lab, "node02", &vip).1);
     connections.iter_mut().for_each(|it| drop(it.request().unwrap()));

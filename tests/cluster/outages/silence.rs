@@ -44,7 +44,7 @@ pub(crate) fn takes_names_away_but_a_stalled_daemon_does_not(lab: &Lab) {
             .matches("Address: 10.")
             .count()
     };
-    let is_unknown = || lab.docker("node ls").contains("Unknown");
+    let is_unknown = || lab.node("node02").status.state == "unknown";
     wait_for("three addresses", || named() == 3);
     lab.lab_ok(&["pause", "node02", "daemon"]);
     wait_for("missed heartbeats", is_unknown);

@@ -119,21 +119,19 @@ pub(crate) fn a_task_finds_its_peers_before_it_listens(lab: &Lab) {
         lab.sh("master", &format!("docker service create -d {options} busybox sh -c '{script}'"))
             .ok()
     );
-    let state = || lab.docker("service ps agent --format {{.CurrentState}}");
-    wait_for("the end of the start", || {
-        ["Running", "Failed"].iter().any(|it| state().contains(it))
-    });
-    assert_contains(&state(), "Running");
+    let count = |state| lab.tasks_in_state("agent", state);
+    wait_for("the end of the start", || count("running") + count("failed") > 0);
+    assert!(count("running") > 0, "{}", lab.task_errors("agent"));
 }
 
 pub(crate) fn a_forced_update_runs_a_short_job_everywhere(lab: &Lab) {
     lab.create("--detach --name job --mode global --restart-condition none busybox true");
-    let runs = || lab.docker("service ps job").matches("Complete").count();
+    let runs = || lab.tasks_in_state("job", "complete");
     wait_for("the first run", || runs() == HOSTS.len());
     lab.docker("service update --detach --force job");
-    let state = || lab.sh("master", "docker service inspect job -f {{.UpdateStatus.State}}").stdout;
-    wait_for("the end of the update", || ["completed", "paused"].contains(&state().trim()));
-    assert_eq!(state().trim(), "completed");
+    let state = || lab.update_state("job");
+    wait_for("the end of the update", || ["completed", "paused"].contains(&state().as_str()));
+    assert_eq!(state(), "completed");
     wait_for("the second run", || runs() == 2 * HOSTS.len());
 }
 

@@ -114,10 +114,8 @@ pub(crate) fn lose_no_write(engine: Engine) {
 fn await_managers(lab: &Lab) -> &'static str {
     let mut leader = None;
     wait_for("three managers that answer", || {
-        let format = "{{.Hostname}} {{.ManagerStatus}}";
-        let list = lab.on("master", &["docker", "node", "ls", "--format", format]).stdout;
-        leader = HOSTS.into_iter().find(|host| list.contains(&format!("{host} Leader")));
-        leader.is_some() && list.matches("Reachable").count() == HOSTS.len() - 1
+        leader = lab.leader_at("master");
+        leader.is_some() && lab.followers_at("master") == HOSTS.len() - 1
     });
     leader.unwrap()
 }

@@ -1,8 +1,9 @@
 //! Nodes: drain, promote and demote at run time, remove.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
+use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for, within};
 use crate::services::updates::assert_lost_nothing;
 use crate::support::vip_client::Client;
 
@@ -18,14 +19,12 @@ pub(crate) fn drain_without_a_lost_request(lab: &Lab) {
     wait_for("an answer", || !client.lines(lab).is_empty());
     for host in ["node01", "node02"] {
         lab.docker(&format!("node update --availability drain {host}"));
-        wait_for("an empty node", || {
-            lab.docker(&format!("node ps {host} --filter desired-state=running -q")).is_empty()
-        });
-        wait_for("three tasks", || lab.docker("service ls --format {{.Replicas}}").trim() == "3/3");
+        wait_for("an empty node", || tasks_on(lab, host).is_empty());
+        lab.await_replicas("moved", 3);
         lab.docker(&format!("node update --availability active {host}"));
     }
     assert_lost_nothing(lab, client);
-    let on_node01 = || lab.docker("node ps node01 --filter desired-state=running -q");
+    let on_node01 = || tasks_on(lab, "node01");
     let before = on_node01();
     lab.docker("node update --availability pause node01");
     lab.converge("service scale moved=6");
@@ -84,19 +83,36 @@ pub(crate) fn hand_over_only_floating_addresses_by_hand(lab: &Lab) {
     wait_for("answers of all tasks again", || serving("10.20.20.200:8098") == [true; 3]);
 }
 
-/// What `node ls` on a host says of another's manager.
+/// Returns the tasks of the service `moved` that should run on a host.
+fn tasks_on(lab: &Lab, host: &str) -> BTreeSet<String> {
+    let node = Some(lab.node(host).id);
+    let tasks = lab.desired_tasks("moved").into_iter();
+    tasks.filter(|task| task.node_id == node).map(|task| task.id).collect()
+}
+
+/// Returns what a host says of another's manager: `leader`, its reachability, or nothing.
 fn manager_status(lab: &Lab, asked: &str, of: &str) -> String {
-    let format = "{{.Hostname}}={{.ManagerStatus}}";
-    let list = lab.on(asked, &["docker", "node", "ls", "--format", format]).stdout;
-    let of = format!("{of}=");
-    list.lines().find_map(|line| line.strip_prefix(&of)).unwrap_or_default().to_owned()
+    match lab.nodes_at(asked).into_iter().find(|node| node.hostname() == of) {
+        Some(node) if node.manager_status.leader => "leader".to_owned(),
+        Some(node) => node.manager_status.reachability,
+        None => String::new(),
+    }
+}
+
+/// Returns how many tasks of the service `moved` run on other nodes than one, as a host lists them.
+fn running_elsewhere(lab: &Lab, asked: &str, node_id: &str) -> usize {
+    let tasks = lab.tasks_at(asked, "moved").unwrap_or_default();
+    let running = tasks
+        .iter()
+        .filter(|task| task.desired_state == "running" && task.status.state == "running");
+    running.filter(|task| task.node_id.as_deref() != Some(node_id)).count()
 }
 
 fn promote(lab: &Lab, asked: &str, host: &str) {
     wait_for("an accepted promotion", || lab.on(asked, &["docker", "node", "promote", host]).ok());
-    wait_for("a manager that answers", || lab.on(host, &["docker", "node", "ls"]).ok());
+    wait_for("a manager that answers", || lab.manages(host));
     wait_for("a reachable manager", || {
-        ["Reachable", "Leader"].contains(&manager_status(lab, host, host).as_str())
+        ["reachable", "leader"].contains(&manager_status(lab, host, host).as_str())
             && !manager_status(lab, asked, host).is_empty()
     });
 }
@@ -108,15 +124,15 @@ fn demote(lab: &Lab, asked: &str, host: &str) {
         ran.stderr.contains("Worker nodes can't be used to view or modify cluster state")
     });
     wait_for("no manager in the list", || {
-        let list = lab.on(asked, &["docker", "node", "ls", "--format", "{{.Hostname}}"]);
-        list.stdout.contains(host) && manager_status(lab, asked, host).is_empty()
+        let is_listed = lab.nodes_at(asked).iter().any(|node| node.hostname() == host);
+        is_listed && manager_status(lab, asked, host).is_empty()
     });
 }
 
 pub(crate) fn change_their_role_in_place(lab: &Lab) {
     lab.form();
     lab.create("--name kept --replicas 3 --publish 8098:80 whoami");
-    let tasks = lab.docker("service ps -q kept");
+    let tasks = lab.task_ids("kept");
     let client = Client::on_host(lab, "client", "roles", "--each 10.20.20.110 8098");
     wait_for("an answer", || !client.lines(lab).is_empty());
     let last = lab.refused("master", "node demote master");
@@ -126,22 +142,22 @@ pub(crate) fn change_their_role_in_place(lab: &Lab) {
     promote(lab, "master", "node01");
     promote(lab, "master", "node02");
     wait_for("one leader, two followers", || {
-        manager_status(lab, "master", "master") == "Leader"
-            && ["node01", "node02"].iter().all(|h| manager_status(lab, "master", h) == "Reachable")
+        manager_status(lab, "master", "master") == "leader"
+            && ["node01", "node02"].iter().all(|h| manager_status(lab, "master", h) == "reachable")
     });
     let manager = lab.refused("master", "node rm --force node01");
     assert_contains(&manager, "It must be demoted to worker before removal");
     // The leader goes; the others elect one of them.
     demote(lab, "node01", "master");
     wait_for("another leader", || {
-        ["node01", "node02"].iter().any(|host| manager_status(lab, "node01", host) == "Leader")
+        ["node01", "node02"].iter().any(|host| manager_status(lab, "node01", host) == "leader")
     });
     on(lab, "node02", "service update --quiet --label-add written=yes kept");
     promote(lab, "node01", "master");
     demote(lab, "master", "node02");
     demote(lab, "master", "node01");
-    wait_for("the first leads again", || manager_status(lab, "master", "master") == "Leader");
-    assert_eq!(lab.docker("service ps -q kept"), tasks, "no task was touched");
+    wait_for("the first leads again", || manager_status(lab, "master", "master") == "leader");
+    assert_eq!(lab.task_ids("kept"), tasks, "no task was touched");
     assert_lost_nothing(lab, client);
     let info = lab.ok("node01", &["docker", "info", "--format", "{{.Swarm.ControlAvailable}}"]);
     assert_eq!(info.trim(), "false");
@@ -155,7 +171,7 @@ pub(crate) fn are_removed(lab: &Lab) {
     let manager = lab.refused("master", "node rm --force master");
     assert_contains(&manager, "is a cluster manager and is a member of the raft cluster.");
     lab.docker("node promote node02");
-    wait_for("a manager", || manager_status(lab, "master", "node02") == "Reachable");
+    wait_for("a manager", || manager_status(lab, "master", "node02") == "reachable");
     lab.docker("node demote node02");
     // At once, though its manager has yet to leave.
     assert_contains(&lab.docker("node rm --force node02"), "node02");
@@ -182,7 +198,7 @@ pub(crate) fn that_manage_may_leave(lab: &Lab) {
     make_all_managers(lab);
     lab.lab_ok(&["kill", "master", "daemon"]);
     let stopped = Instant::now();
-    wait_for("another leader", || lab.on("node01", &["docker", "node", "ls"]).ok());
+    wait_for("another leader", || lab.manages("node01"));
     assert!(stopped.elapsed() < Duration::from_secs(20), "{:?}", stopped.elapsed());
     lab.lab_ok(&["start", "master", "daemon"]);
     wait_for("three managers", || {
@@ -196,7 +212,7 @@ pub(crate) fn that_manage_may_leave(lab: &Lab) {
         lab.join(host);
     }
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
-    wait_for("the one manager left", || manager_status(lab, "master", "master") == "Leader");
+    wait_for("the one manager left", || manager_status(lab, "master", "master") == "leader");
 }
 
 /// Two of three managers are not a majority if one of them has forgotten what it confirmed.
@@ -217,7 +233,7 @@ pub(crate) fn that_manage_may_lose_their_log(lab: &Lab) {
     lab.lab_ok(&["start", "master", "daemon"]);
     let known = |asked: &&str| {
         let statuses = HOSTS.iter().map(|of| manager_status(lab, asked, of));
-        statuses.filter(|status| status == "Leader" || status == "Reachable").count()
+        statuses.filter(|status| status == "leader" || status == "reachable").count()
     };
     for host in HOSTS {
         wait_for("three managers, whoever is asked", || known(&host) == HOSTS.len());
@@ -235,17 +251,14 @@ pub(crate) fn that_manage_may_lose_their_log(lab: &Lab) {
 /// The next leader has never heard of its predecessor's node.
 fn assert_tasks_of_a_lost_leader_move(lab: &Lab) {
     lab.create("--name moved --label swarmnet.failover.after=2s --replicas 3 whoami");
-    let leads = HOSTS.iter().find(|host| manager_status(lab, "master", host) == "Leader").unwrap();
+    let leads = HOSTS.iter().find(|host| manager_status(lab, "master", host) == "leader").unwrap();
     let others: Vec<_> = HOSTS.iter().filter(|host| *host != leads).collect();
-    let elsewhere = format!(
-        "docker service ps moved --filter desired-state=running --format \
-         '{{{{.Node}}}} {{{{.CurrentState}}}}' | grep -v {leads} | grep -c Running"
-    );
+    let lost = lab.node(leads).id;
     for host in &others {
         lab.lab_ok(&["cut", leads, host]);
     }
     let cut_at = Instant::now();
-    wait_for("three tasks elsewhere", || lab.sh(others[0], &elsewhere).stdout == "3\n");
+    wait_for("three tasks elsewhere", || running_elsewhere(lab, others[0], &lost) == 3);
     assert!(cut_at.elapsed() < NOTICED_WITHIN, "{:?}", cut_at.elapsed());
     lab.lab_ok(&["heal"]);
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
@@ -254,17 +267,17 @@ fn assert_tasks_of_a_lost_leader_move(lab: &Lab) {
 
 /// A follower that was cut off for longer than an election takes must not depose a healthy leader.
 fn assert_comes_back_without_an_election(lab: &Lab) {
-    let leader = |asked| HOSTS.iter().find(|host| manager_status(lab, asked, host) == "Leader");
+    let leader = |asked| HOSTS.iter().find(|host| manager_status(lab, asked, host) == "leader");
     let leads = *leader("master").unwrap();
     let cut_off = *HOSTS.iter().find(|host| **host != leads).unwrap();
     for host in HOSTS.iter().filter(|host| **host != cut_off) {
         lab.lab_ok(&["cut", cut_off, host]);
     }
-    wait_for("a lost manager", || manager_status(lab, leads, cut_off) == "Unreachable");
+    wait_for("a lost manager", || manager_status(lab, leads, cut_off) == "unreachable");
     lab.lab_ok(&["heal"]);
-    wait_for("it is back", || manager_status(lab, leads, cut_off) != "Unreachable");
-    assert_eq!(manager_status(lab, leads, leads), "Leader");
-    assert_eq!(manager_status(lab, leads, cut_off), "Reachable");
+    wait_for("it is back", || manager_status(lab, leads, cut_off) != "unreachable");
+    assert_eq!(manager_status(lab, leads, leads), "leader");
+    assert_eq!(manager_status(lab, leads, cut_off), "reachable");
 }
 
 /// Docker Swarm needs 13 s to notice, and 20 s until the tasks run elsewhere.
@@ -273,22 +286,15 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(8);
 pub(crate) fn that_vanish_are_replaced(lab: &Lab) {
     lab.form();
     lab.create("--name moved --label swarmnet.failover.after=2s --replicas 3 whoami");
-    let elsewhere = "docker service ps moved --filter desired-state=running --format \
-                     '{{.Node}} {{.CurrentState}}' | grep -v node02 | grep -c Running";
+    let lost = lab.node("node02").id;
+    let elsewhere = || running_elsewhere(lab, "master", &lost);
     lab.lab_ok(&["kill", "node02", "daemon"]);
-    let killed_at = Instant::now();
-    while killed_at.elapsed() < NOTICED_WITHIN {
-        assert_eq!(
-            lab.sh("master", elsewhere).stdout,
-            "2\n",
-            "a daemon that is away moves nothing"
-        );
-    }
+    assert!(!within(NOTICED_WITHIN, || elsewhere() != 2), "a daemon that is away moves nothing");
     lab.lab_ok(&["start", "node02", "daemon"]);
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
     lab.lab_ok(&["cut", "node02", "master"]);
     let cut_at = Instant::now();
-    wait_for("three tasks elsewhere", || lab.sh("master", elsewhere).stdout == "3\n");
+    wait_for("three tasks elsewhere", || elsewhere() == 3);
     assert!(cut_at.elapsed() < NOTICED_WITHIN, "{:?}", cut_at.elapsed());
     lab.lab_ok(&["heal"]);
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
@@ -301,7 +307,7 @@ pub(crate) fn that_manage_may_be_lost(lab: &Lab) {
     assert_contains(&healthy, "This swarm has a leader and needs no new cluster.");
     let place = "--constraint node.hostname==master --publish 8099:80";
     lab.create(&format!("--name kept --replicas 2 {place} whoami"));
-    let tasks = lab.docker("service ps -q kept");
+    let tasks = lab.task_ids("kept");
     let client = Client::on_host(lab, "client", "alone", "--each 10.20.20.100 8099");
     wait_for("an answer", || !client.lines(lab).is_empty());
     for host in &HOSTS[1..] {
@@ -312,7 +318,7 @@ pub(crate) fn that_manage_may_be_lost(lab: &Lab) {
     });
     let told = lab.docker("swarm init --force-new-cluster");
     assert_contains(&told, "is now a manager.");
-    assert_eq!(lab.docker("service ps -q kept"), tasks, "no task was touched");
+    assert_eq!(lab.task_ids("kept"), tasks, "no task was touched");
     lab.create("--name made --constraint node.hostname==master whoami");
     // The others are told that they are workers now.
     for host in &HOSTS[1..] {
@@ -334,7 +340,7 @@ pub(crate) fn find_the_manager_of_a_backup(lab: &Lab) {
     lab.form();
     lab.create("--name kept --replicas 2 --constraint node.role==worker --publish 8096:80 whoami");
     assert!(lab.sh("master", "printf hidden | docker secret create word -").ok());
-    let tasks = lab.docker("service ps -q kept");
+    let tasks = lab.task_ids("kept");
     let client = Client::on_host(lab, "client", "backup", "--each 10.20.20.110 8096");
     wait_for("an answer", || !client.lines(lab).is_empty());
 
@@ -351,10 +357,8 @@ pub(crate) fn find_the_manager_of_a_backup(lab: &Lab) {
     assert_contains(&restore(key).text(), "This node is already part of a swarm.");
 
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
-    wait_for("the lost manager is out of the list", || {
-        lab.docker("node ls --quiet").lines().count() == HOSTS.len()
-    });
-    assert_eq!(lab.docker("service ps -q kept"), tasks, "no task was touched");
+    wait_for("the lost manager is out of the list", || lab.nodes_at("master").len() == HOSTS.len());
+    assert_eq!(lab.task_ids("kept"), tasks, "no task was touched");
     assert_contains(&lab.docker("secret ls"), "word");
     lab.docker("service scale kept=3");
     lab.docker("secret rm word");
@@ -397,7 +401,7 @@ pub(crate) fn that_manage_may_move_together(lab: &Lab) {
 pub(crate) fn may_all_get_other_addresses(lab: &Lab) {
     lab.form();
     lab.create("--name moved --replicas 3 --publish 8098:80 whoami");
-    let tasks = lab.docker("service ps -q moved");
+    let tasks = lab.task_ids("moved");
     let hosts = [("client", 50), ("master", 100), ("node01", 110), ("node02", 120)];
     for (from, to) in [("10.20.20", "10.20.30"), ("10.20.30", "10.20.20")] {
         for (host, number) in hosts {
@@ -414,5 +418,5 @@ pub(crate) fn may_all_get_other_addresses(lab: &Lab) {
             wait_for("an answer", || lab.curl("client", &url).contains("Hostname: "));
         }
     }
-    assert_eq!(lab.docker("service ps -q moved"), tasks, "no task was touched");
+    assert_eq!(lab.task_ids("moved"), tasks, "no task was touched");
 }

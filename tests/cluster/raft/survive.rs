@@ -2,6 +2,7 @@
 
 use crate::lab::{Lab, assert_contains, wait_for};
 use crate::mesh::paths::REQUESTS;
+use crate::support::vip_client::container;
 
 pub(crate) fn a_killed_daemon_loses_no_request(lab: &Lab) {
     lab.form();
@@ -45,13 +46,13 @@ pub(crate) fn an_old_view_removes_no_backend(lab: &Lab) {
 pub(crate) fn a_restarted_manager_keeps_its_state(lab: &Lab) {
     lab.form();
     lab.create("--name kept --replicas 3 --publish 8080:80 whoami");
-    let before = lab.docker("service ps -q kept");
+    let before = lab.task_ids("kept");
     lab.lab_ok(&["kill", "master", "daemon"]);
     assert_contains(&lab.curl("client", "http://node02:8080/"), "Hostname");
     lab.lab_ok(&["start", "master", "daemon"]);
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
-    wait_for("three tasks", || lab.docker("service ls --format {{.Replicas}}").trim() == "3/3");
-    assert_eq!(lab.docker("service ps -q kept"), before, "no task was replaced");
+    lab.await_replicas("kept", 3);
+    assert_eq!(lab.task_ids("kept"), before, "no task was replaced");
     lab.converge("service scale kept=4");
 }
 
@@ -60,11 +61,11 @@ pub(crate) fn a_server_that_is_back_soon_keeps_its_containers(lab: &Lab) {
     lab.form();
     lab.create("--name who --constraint node.hostname==node01 --publish 8080:80 whoami");
     let containers = lab.task_containers("node01");
-    let wanted = || lab.docker("service ps -q --no-trunc --filter desired-state=running who");
+    let wanted = || Vec::from_iter(lab.desired_tasks("who").into_iter().map(|task| task.id));
     let before = wanted();
     lab.lab_ok(&["cut", "master", "node01"]);
     wait_for("node01 is down", || lab.ready_nodes() == 2);
-    wait_for("a successor", || lab.docker("service ps -q who").lines().count() == 2);
+    wait_for("a successor", || lab.tasks("who").len() == 2);
     lab.lab_ok(&["heal"]);
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
     wait_for("the successor is given up", || wanted() == before);
@@ -101,10 +102,8 @@ pub(crate) fn an_upgrade_with_other_layouts_cuts_nothing(lab: &Lab) {
         assert_eq!(lab.task_containers(host), containers, "no container was replaced");
         wait_for("three ready nodes", || lab.ready_nodes() == 3);
         // By name, and over the overlay: what the old maps do not tell any more.
-        let filter = "label=com.docker.swarm.service.name=shell";
-        let id = lab.lab_ok(&["engine", host, "--", "ps", "-q", "--filter", filter]);
-        let exec =
-            |line: &str| lab.lab(&["engine", host, "--", "exec", id.trim(), "sh", "-c", line]);
+        let id = container(lab, host, "shell");
+        let exec = |line: &str| lab.exec(host, &id, &["sh", "-c", line]);
         for _ in 0..6 {
             let asked = exec("timeout 10 wget -qO- http://who/");
             assert_contains(&asked.stdout, "Hostname");

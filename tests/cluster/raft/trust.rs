@@ -5,7 +5,7 @@ use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
 pub(crate) fn in_a_new_authority(lab: &Lab) {
     lab.form();
     lab.create("--name kept --replicas 3 whoami");
-    let tasks = lab.docker("service ps -q kept");
+    let tasks = lab.task_ids("kept");
     let before = lab.docker("swarm ca");
     let old_token = lab.docker("swarm join-token -q worker");
     let printed = lab.docker("swarm ca --rotate");
@@ -19,7 +19,7 @@ pub(crate) fn in_a_new_authority(lab: &Lab) {
             lab.docker(&format!("node inspect {host} -f {{{{.Description.TLSInfo.TrustRoot}}}}"));
         assert_eq!(roots.trim(), after.trim());
     }
-    assert_eq!(lab.docker("service ps -q kept"), tasks, "no task was touched");
+    assert_eq!(lab.task_ids("kept"), tasks, "no task was touched");
 
     lab.ok("node02", &["docker", "swarm", "leave"]);
     let old = format!("swarm join --token {} 10.20.20.100", old_token.trim());

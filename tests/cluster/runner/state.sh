@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Prints the state of a lab's host that could change the result of a later case, one fact a line.
+# state.rs adds the objects of the engine and of the swarm.
 # usage: sh -c "$(cat state.sh)" HOST
 # Left out: ids and times, images, and the devices and tables that swarmnet and the engine make at their first use.
 
@@ -16,22 +17,4 @@ ss --no-header --listening --numeric --tcp | awk '{ print "listener", $4 }'
 grep -s . /etc/swarmnet/* /etc/docker/lab.json /etc/resolv.conf /etc/hosts
 
 [ "$0" != client ] || exit 0
-# curl starts several times faster than the docker CLI.
-engine_names() { # kind of object, path
-    curl --silent --show-error --fail --unix-socket /run/lab-engine.sock "http://d/$2" |
-        grep -oE '"Names?":\[?"[^"]+' | sed -E "s,.*\"/?,$1 ,"
-}
-engine_names container 'containers/json?all=1'
-engine_names volume volumes
-engine_names 'engine network' networks | grep -v swarmnet_gateway
 curl --silent --head --unix-socket /run/docker.sock http://d/_ping | sed -n 's/^Server: \([A-Za-z]*\).*/docker.sock of \1/p'
-
-[ "$0" = master ] || exit 0
-docker node ls --quiet |
-    xargs docker node inspect --format 'node {{.Description.Hostname}} {{.Status.State}} {{.Status.Addr}} {{json .Spec}}' |
-    sort | uniq --count
-docker service ls --format 'service {{.Name}}'
-docker network ls --filter scope=swarm --format 'network {{.Name}}'
-docker secret ls --format 'secret {{.Name}}'
-docker config ls --format 'config {{.Name}}'
-docker info --format '{{with .Swarm.Cluster}}swarm {{json .Spec}} {{.DefaultAddrPool}} {{.DataPathPort}}{{end}}'

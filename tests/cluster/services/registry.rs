@@ -1,5 +1,6 @@
 //! Images of tasks: a second registry in the lab, with a password, and the removal of old images.
 
+use std::collections::BTreeSet;
 use std::process::Child;
 
 use serde_json::json;
@@ -108,11 +109,10 @@ fn credentials_alone_reach_every_node(lab: &Lab) {
     let update = "service update --detach --quiet --with-registry-auth open";
     as_user(lab, update);
     let running = || {
-        let list = "service ps open --filter desired-state=running --format";
-        let states = lab.docker(&format!("{list} {{{{.CurrentState}}}}"));
-        let all = states.lines().all(|state| state.starts_with("Running"));
-        (all && states.lines().count() == HOSTS.len())
-            .then(|| lab.docker(&format!("{list} {{{{.ID}}}}")))
+        let tasks = lab.desired_tasks("open");
+        let all = tasks.iter().all(|task| task.status.state == "running");
+        (all && tasks.len() == HOSTS.len())
+            .then(|| BTreeSet::from_iter(tasks.into_iter().map(|task| task.id)))
     };
     wait_for("a task on every node", || running().is_some());
     let before = running();
@@ -158,9 +158,7 @@ fn the_newest_credentials_serve_all(lab: &Lab) {
     lab.ok("master", &["sh", "-c", &create]);
     as_user(lab, "service update --detach --with-registry-auth open");
     lab.docker("service update --detach --replicas 1 stale");
-    wait_for("a pulled image", || {
-        lab.docker("service ps stale --format {{.CurrentState}}").contains("Running")
-    });
+    wait_for("a pulled image", || lab.tasks_in_state("stale", "running") > 0);
     lab.docker("service rm stale");
 }
 

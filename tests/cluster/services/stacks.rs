@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use swarmnet_docker_client::objects::Service;
+
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 
 const STACK: &str = "demo";
@@ -72,51 +74,36 @@ fn converged(lab: &Lab, services: &[&str]) {
     let mut wanted: Vec<String> = services.iter().map(|name| format!("{STACK}_{name}")).collect();
     wanted.sort();
     wait_for("the stack's tasks", || {
-        let list = lab.docker("stack services --format {{.Name}}={{.Replicas}} demo");
-        let mut names: Vec<String> = list
-            .lines()
-            .filter_map(|line| line.split_once('='))
-            .filter(|(_, tasks)| {
-                let (running, all) = tasks.split_once('/').unwrap();
-                running == all.split(' ').next().unwrap() && running != "0"
-            })
-            .map(|(name, _)| name.to_owned())
-            .collect();
-        names.sort();
-        names == wanted && list.lines().count() == wanted.len() && !is_updating(lab, &wanted)
+        let services = services_of_stack(lab);
+        let is_complete = |service: &Service| {
+            let tasks = &service.service_status;
+            let all_run = tasks.running_tasks == tasks.desired_tasks && tasks.running_tasks != 0;
+            all_run && service.update_status.state != "updating"
+        };
+        services.keys().eq(&wanted) && services.values().all(is_complete)
     });
 }
 
-fn is_updating(lab: &Lab, services: &[String]) -> bool {
-    let format = "{{with .UpdateStatus}}{{.State}}{{end}}";
-    services.iter().any(|name| {
-        lab.ok("master", &["docker", "service", "inspect", "--format", format, name]).trim()
-            == "updating"
-    })
+fn services_of_stack(lab: &Lab) -> BTreeMap<String, Service> {
+    let is_of_stack =
+        |service: &Service| service.spec.json()["Labels"]["com.docker.stack.namespace"] == STACK;
+    let services = lab.services().into_iter().filter(is_of_stack);
+    services.map(|service| (service.spec.name.clone(), service)).collect()
 }
 
 /// The tasks of each service, past ones too.
 fn tasks(lab: &Lab) -> BTreeMap<String, Vec<String>> {
-    let names = lab.docker("stack services --format {{.Name}} demo");
-    let tasks = |name: &str| {
-        let mut ids: Vec<String> = lab
-            .docker(&format!("service ps --no-trunc -q {name}"))
-            .lines()
-            .map(str::to_owned)
-            .collect();
-        ids.sort();
-        ids
-    };
-    names.lines().map(|name| (name.to_owned(), tasks(name))).collect()
+    let ids = |name: &String| (name.clone(), Vec::from_iter(lab.task_ids(name)));
+    services_of_stack(lab).keys().map(ids).collect()
 }
 
 /// Runs a shell line in the task of `shell` on a node.
 fn in_shell(lab: &Lab, host: &str, line: &str) -> String {
-    let filter = "label=com.docker.swarm.service.name=demo_shell";
-    let ids = lab.lab_ok(&["engine", host, "--", "ps", "-q", "--filter", filter]);
     // The newest: that of a stack removed a moment ago may still be stopping.
-    let id = ids.lines().next().unwrap_or_default();
-    lab.lab(&["engine", host, "--", "exec", id, "sh", "-c", line]).stdout
+    let newest = lab.containers_of(host, "demo_shell").into_iter().next();
+    newest
+        .map(|container| lab.exec(host, &container.id, &["sh", "-c", line]).stdout)
+        .unwrap_or_default()
 }
 
 pub(crate) fn are_deployed_and_updated(lab: &Lab) {

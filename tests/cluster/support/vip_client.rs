@@ -6,6 +6,8 @@ use crate::lab::{Lab, binaries};
 pub(crate) const WHOAMI: &str = "/usr/local/lib/swarmnet/whoami";
 /// More requests than any case lasts.
 const COUNT: u32 = 1_000_000;
+/// Length of a container's id in its host name.
+const SHORT_ID_LENGTH: usize = 12;
 
 /// One line of a client: milliseconds since 1970, and the host name that answered or an error.
 #[derive(Clone, Debug)]
@@ -27,16 +29,15 @@ pub(crate) fn container(lab: &Lab, node: &str, service: &str) -> String {
 
 /// Returns the short ids, which are the host names, of a service's running containers on a node.
 pub(crate) fn containers(lab: &Lab, node: &str, service: &str) -> Vec<String> {
-    let filter = format!("label=com.docker.swarm.service.name={service}");
-    let list = lab.lab_ok(&["engine", node, "--", "ps", "-q", "--filter", &filter]);
-    list.lines().map(str::to_owned).collect()
+    let containers = lab.containers_of(node, service);
+    containers.iter().map(|container| container.id[..SHORT_ID_LENGTH].to_owned()).collect()
 }
 
 /// Calls from inside a task, once; returns what was said.
 pub(crate) fn call(lab: &Lab, node: &str, service: &str, options: &str) -> String {
     let id = container(lab, node, service);
     let line = format!("{WHOAMI} call {options}");
-    let text = lab.lab(&["engine", node, "--", "exec", &id, "sh", "-c", &line]).text();
+    let text = lab.exec(node, &id, &["sh", "-c", &line]).text();
     parse(&text).pop().map_or(text, |line| line.said)
 }
 
@@ -57,6 +58,9 @@ impl Client {
         let (node, service) = task;
         let container = container(lab, node, service);
         let line = format!("{WHOAMI} call --count {COUNT} {options} > /{name}");
+        // The file must exist before the first look at it.
+        std::fs::write(format!("/proc/{}/root/{name}", lab.container_pid(node, &container)), "")
+            .unwrap();
         lab.lab_ok(&["engine", node, "--", "exec", "-d", &container, "sh", "-c", &line]);
         Self {
             name: name.to_owned(),
@@ -81,8 +85,9 @@ impl Client {
     pub(crate) fn lines(&self, lab: &Lab) -> Vec<Line> {
         let text = match &self.location {
             Location::Task { node, container } => {
-                let file = format!("/{}", self.name);
-                lab.lab_ok(&["engine", node, "--", "exec", container, "cat", &file])
+                let file =
+                    format!("/proc/{}/root/{}", lab.container_pid(node, container), self.name);
+                std::fs::read_to_string(&file).expect(&file)
             }
             Location::Host { file, .. } => std::fs::read_to_string(file.path()).unwrap(),
         };

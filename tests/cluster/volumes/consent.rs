@@ -34,7 +34,7 @@ pub(crate) fn empty_volumes_hold_no_task(lab: &Lab) {
     lab.docker("node update --availability drain node01");
     await_on(lab, "scratch", "node02");
     lab.create(&format!("--name ci --mount source=ci,target=/data {SLEEPER}"));
-    wait_for("the stop of the cache", || sh(lab, "node01", "docker ps --quiet").is_empty());
+    wait_for("the stop of the cache", || lab.containers("node01").is_empty());
     wait_for("the wait for the dump", || status(lab).contains("task cache.1 waits for its data"));
     assert_eq!(running(lab, "cache"), [""; 0]);
 

@@ -163,13 +163,7 @@ impl<'a> Year<'a> {
             "docker service update --detach --force --update-order start-first shop_db",
         );
         assert_contains(&told.text(), "stop-first instead of start-first");
-        wait_for("the end of the update", || {
-            self.lab
-                .sh("master", "docker service inspect -f '{{.UpdateStatus.State}}' shop_db")
-                .stdout
-                .trim()
-                == "completed"
-        });
+        wait_for("the end of the update", || self.lab.update_state("shop_db") == "completed");
         self.lab.docker("service update --detach --update-order stop-first shop_db");
         self.check("an update");
     }
@@ -189,7 +183,7 @@ impl<'a> Year<'a> {
 
     fn cut_power(&self, node: &str) {
         self.lab.lab_ok(&["kill", node, "host"]);
-        wait_for("the node is down", || self.lab.docker("node ls").contains("Down"));
+        wait_for("the node is down", || self.lab.nodes_in_state("down") > 0);
         self.lab.lab_ok(&["start", node, "host"]);
         self.await_tasks(self.database.replicas);
         self.check("a power cut");

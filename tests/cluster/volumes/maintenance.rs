@@ -25,12 +25,12 @@ pub(crate) fn change_nothing_if_tasks_cannot_start(lab: &Lab) {
         "db",
         "--mount type=bind,source=/run/settings,target=/home --workdir /home ",
     );
-    let task = lab.docker("service ps --quiet db");
+    let task = lab.task_ids("db");
     assert_contains(
         &refusal(lab, "swarmnet volume move db node02"),
         "the bind source /run/settings does not exist",
     );
-    assert_eq!(lab.docker("service ps --quiet db"), task);
+    assert_eq!(lab.task_ids("db"), task);
 
     // A file in place of the directory passes the check, and fails at the start.
     sh(lab, "node02", "touch /run/settings");
@@ -46,7 +46,7 @@ pub(crate) fn take_constraints_along(lab: &Lab) {
     lab.docker("service update --detach --constraint-add node.hostname==node01 db");
     assert_contains(&refusal(lab, "swarmnet volume move db node02"), "--update-constraint");
     lab.docker("service create --quiet --name dump --mode replicated-job --constraint node.hostname==node01 --mount source=db,target=/data busybox true");
-    let runs = lab.docker("service ps --quiet dump");
+    let runs = lab.task_ids("dump");
     let plan = sh(lab, "master", "swarmnet volume move --dry-run --update-constraint db node02");
     assert_contains(&plan, "would restart db.1 on node02");
     assert_eq!(sh(lab, "node02", "docker volume ls --quiet"), "");
@@ -69,7 +69,7 @@ pub(crate) fn take_constraints_along(lab: &Lab) {
     assert_contains(&sh(lab, "master", "swarmnet volume prune --yes"), "removed db on node01");
     assert_eq!(sh(lab, "node01", "docker volume ls --quiet"), "");
     await_row(lab, "db");
-    assert_eq!(lab.docker("service ps --quiet dump"), runs, "the move has repeated a job");
+    assert_eq!(lab.task_ids("dump"), runs, "the move has repeated a job");
 }
 
 pub(crate) fn left_volumes_are_brought_over(lab: &Lab) {

@@ -39,7 +39,7 @@ fn assert_refused(lab: &Lab, host: &str, arguments: &str, words: &str) {
 pub(crate) fn keep_files_as_they_are(lab: &Lab) {
     create_writer(lab, "db", "--mount source=journal,target=/journal,volume-label=team=shop ");
     create_writer(lab, "bystander", "");
-    let bystander = lab.docker("service ps --quiet bystander");
+    let bystander = lab.task_ids("bystander");
     in_volume(lab, "node01", "db", FILES);
     let before = in_volume(lab, "node01", "db", LISTING);
 
@@ -70,12 +70,12 @@ pub(crate) fn keep_files_as_they_are(lab: &Lab) {
         .expect(&told);
     assert_eq!(in_volume(lab, "node01", set_aside, "cat link"), "text");
     assert_eq!(sh(lab, "master", "docker exec db.1 cat /data/deep/er/file"), "newer");
-    assert_eq!(lab.docker("service ps --quiet bystander"), bystander);
+    assert_eq!(lab.task_ids("bystander"), bystander);
 }
 
 pub(crate) fn name_their_blockers(lab: &Lab) {
     create_writer(lab, "db", "");
-    let task = lab.docker("service ps --quiet db");
+    let task = lab.task_ids("db");
     assert_refused(lab, "node01", "db node02", "not a swarm manager");
     assert_refused(lab, "master", "dv node02", "no service has a local volume dv");
     assert_refused(lab, "master", "db node09", "node node09 not found");
@@ -108,7 +108,7 @@ pub(crate) fn name_their_blockers(lab: &Lab) {
     in_volume(lab, "node01", "db", "rm large && touch $(seq 200)");
     assert_refused(lab, "master", "db node02", "inodes left");
     assert_eq!(sh(lab, "node02", "docker volume ls -q"), "");
-    assert_eq!(lab.docker("service ps --quiet db"), task);
+    assert_eq!(lab.task_ids("db"), task);
 
     lab.create(&format!("--name agent --mode global --mount source=spool,target=/data {SLEEPER}"));
     wait_for("the volume is reported", || {

@@ -148,7 +148,7 @@ fn about_services(lab: &Lab) {
 fn about_nodes(lab: &Lab) {
     lab.docker("node promote node01");
     follow(lab, "2 managers are no safer", ("master", "docker node promote"), "node02");
-    wait_for("three managers", || lab.docker("node ls").matches("Reachable").count() == 2);
+    wait_for("three managers", || lab.followers_at("master") == 2);
     wait_for("one manager", || lab.sh("master", "docker node demote node01 node02").ok());
 
     sh(
@@ -247,7 +247,7 @@ fn about_containers(lab: &Lab) {
 
 fn about_managers(lab: &Lab) {
     lab.docker("node promote node02");
-    wait_for("two managers", || lab.docker("node ls").contains("Reachable"));
+    wait_for("two managers", || lab.followers_at("master") > 0);
     lab.lab_ok(&["kill", "node02", "host"]);
     follow(lab, "no response from these managers", ("master", "docker swarm init"), "");
 

@@ -1,5 +1,7 @@
 //! Steps that the cases about volumes share.
 
+use swarmnet_docker_client::objects::Node;
+
 use crate::lab::{Lab, SLEEPER, until};
 
 /// Runs a shell line that must succeed, and returns its output.
@@ -8,13 +10,16 @@ pub(super) fn sh(lab: &Lab, host: &str, line: &str) -> String {
     lab.ok(host, &["sh", "-c", line]).trim().to_owned()
 }
 
-/// Returns `NAME NODE` of each task that runs and should, sorted.
+/// Returns `NAME NODE` of each replica that runs and should, sorted.
 pub(super) fn running(lab: &Lab, service: &str) -> Vec<String> {
-    let format = "{{.Name}} {{.Node}} | {{.DesiredState}} {{.CurrentState}}";
-    let listed = lab.on("master", &["docker", "service", "ps", "--format", format, service]).stdout;
-    let mut tasks = Vec::from_iter(
-        listed.lines().filter_map(|it| Some(it.split_once(" | Running Running")?.0.to_owned())),
-    );
+    let nodes = lab.nodes_at("master");
+    let mut tasks = Vec::new();
+    for task in lab.tasks_at("master", service).unwrap_or_default() {
+        let node = nodes.iter().find(|node| task.node_id.as_ref() == Some(&node.id));
+        if task.desired_state == "running" && task.status.state == "running" {
+            tasks.push(format!("{service}.{} {}", task.slot, node.map_or("", Node::hostname)));
+        }
+    }
     tasks.sort();
     tasks
 }

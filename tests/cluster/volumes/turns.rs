@@ -15,7 +15,7 @@ pub(crate) fn take_turns(lab: &Lab) {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().display().to_string();
     lab.docker("node promote node01 node02");
-    wait_for("three managers", || lab.docker("node ls").matches("Reachable").count() == 2);
+    wait_for("three managers", || lab.followers_at("master") == 2);
     create_writer(lab, "db", "");
 
     in_parallel(lab, &HOSTS, |number| {

@@ -3,9 +3,11 @@
 //! The network namespace is `/run/netns/<name>`, as `ip netns` knows it. Mount and UTS namespace are
 //! kept by bind mounts in the lab's directory, so they outlive every process of the host. Those pins
 //! must stand on a private mount: the kernel refuses to let a mount namespace propagate into itself.
+//!
+//! Beside the pins, the link `<host>.root` leads to the files of a running host, without entering it.
 
 use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
@@ -98,7 +100,9 @@ pub(crate) fn pin(lab: &Lab, host: &str, pid: Pid) -> Result<()> {
         mount(Some(source.as_str()), &path, NOTHING, MsFlags::MS_BIND, NOTHING)
             .with_context(|| format!("keeping {source} as {}", path.display()))?;
     }
-    Ok(())
+    let root = pin_path(lab, host, "root");
+    symlink(format!("/proc/{pid}/root"), &root)
+        .with_context(|| format!("making {}", root.display()))
 }
 
 /// Lets go of a host's mount and UTS namespace.
@@ -107,6 +111,7 @@ pub(crate) fn unpin(lab: &Lab, host: &str) -> Result<()> {
         mounts::detach_below(&pin_path(lab, host, kind))?;
         let _absent = fs::remove_file(pin_path(lab, host, kind));
     }
+    let _absent = fs::remove_file(pin_path(lab, host, "root"));
     Ok(())
 }
 

@@ -118,21 +118,16 @@ fn churn(lab: &Lab, random: &mut Random) -> usize {
 
 /// Returns how many tasks are wanted and do not run yet.
 fn starting(lab: &Lab) -> usize {
-    let services = lab.docker("service ls --format {{.Replicas}}");
-    let missing = services.lines().filter_map(|line| {
-        let (running, wanted) = line.split_once('/')?;
-        let wanted: usize = wanted.split(' ').next()?.parse().ok()?;
-        Some(wanted.saturating_sub(running.parse().ok()?))
-    });
-    missing.sum()
+    let counts = lab.services().into_iter().map(|service| service.service_status);
+    let missing: u64 =
+        counts.map(|tasks| tasks.desired_tasks.saturating_sub(tasks.running_tasks)).sum();
+    missing.try_into().unwrap()
 }
 
 fn converged(lab: &Lab) -> bool {
     let ended = |host: &&str| {
         let all = lab.task_containers(host).len();
-        let words =
-            ["engine", host, "--", "ps", "-q", "--filter", "label=com.docker.swarm.task.id"];
-        lab.lab(&words).stdout.lines().count() == all
+        lab.containers(host).iter().filter_map(|container| container.task_id()).count() == all
     };
     starting(lab) == 0 && HOSTS.iter().all(ended)
 }

@@ -63,8 +63,7 @@ fn set_label(lab: &Lab, service: &str, source: &str) {
 }
 
 fn has_task(lab: &Lab, host: &str, service: &str) -> bool {
-    let filter = format!("label=com.docker.swarm.service.name={service}");
-    !lab.lab_ok(&["engine", host, "--", "ps", "-q", "--filter", &filter]).is_empty()
+    !lab.containers_of(host, service).is_empty()
 }
 
 fn trace(lab: &Lab, service: &str, server: &str) -> String {

@@ -38,9 +38,8 @@ fn create_all(lab: &Lab, services: &[&str]) {
 /// Waits until every service has all its replicas.
 fn wait_for_all(lab: &Lab) {
     wait_for("all replicas", || {
-        let list = lab.docker("service ls --format {{.Replicas}}");
-        let full = |(running, all): (&str, &str)| running == all && all != "0";
-        list.lines().all(|line| line.split_once('/').is_some_and(full))
+        let mut counts = lab.services().into_iter().map(|service| service.service_status);
+        counts.all(|tasks| tasks.running_tasks == tasks.desired_tasks && tasks.desired_tasks != 0)
     });
 }
 
@@ -76,14 +75,12 @@ fn all_paths_work(lab: &Lab) {
 fn update(lab: &Lab, line: &str) {
     lab.docker(&format!("service update --detach --quiet {line}"));
     let service = line.rsplit(' ').next().unwrap();
-    let format = "{{with .UpdateStatus}}{{.State}}{{end}}";
-    let state = ["docker", "service", "inspect", "--format", format, service];
-    wait_for("the end of an update", || lab.ok("master", &state).trim() == "completed");
+    wait_for("the end of an update", || lab.update_state(service) == "completed");
 }
 
 /// Runs a command of the host in the network of a container.
 fn beside(lab: &Lab, host: &str, container: &str, words: &[&str]) -> Ran {
-    let pid = docker(lab, host, &format!("inspect -f {{{{.State.Pid}}}} {container}"));
+    let pid = lab.container_pid(host, container).to_string();
     lab.on(host, &[&["nsenter", "-t", &pid, "-n"], words].concat())
 }
 

@@ -94,9 +94,8 @@ pub(crate) fn node_networks(lab: &Lab) {
 
 /// Container of a service on a host; empty if there is none.
 fn container(lab: &Lab, host: &str, service: &str) -> String {
-    let filter = format!("label=com.docker.swarm.service.name={service}");
-    let list = ["engine", host, "--", "ps", "--filter", &filter, "--format", "{{.Names}}"];
-    lab.lab_ok(&list).trim().to_owned()
+    let containers = lab.containers_of(host, service);
+    containers.first().map(|container| container.name().to_owned()).unwrap_or_default()
 }
 
 fn address_on(lab: &Lab, host: &str, service: &str) -> String {

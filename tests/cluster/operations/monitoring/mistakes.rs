@@ -106,12 +106,12 @@ fn make_and_correct(lab: &Lab, mistake: &Mistake) {
     };
     run(lab, &format!("{CREATE} --name {service} {options}"));
     wait_for("the symptom", || {
-        let states = lab
-            .docker(&format!("service ps --format {{{{.CurrentState}}}}{{{{.Error}}}} {service}"));
-        // The CLI quotes an error.
-        ["Running", "\"", "Failed", "Rejected", "Complete"]
-            .iter()
-            .any(|state| states.contains(state))
+        lab.tasks(service).iter().any(|task| {
+            let has_error = task.status.err.as_ref().is_some_and(|error| !error.is_empty());
+            has_error
+                || ["running", "failed", "rejected", "complete"]
+                    .contains(&task.status.state.as_str())
+        })
     });
     let began = Instant::now();
     let mut found = None;

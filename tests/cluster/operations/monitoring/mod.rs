@@ -49,7 +49,7 @@ fn finding(lab: &Lab, code: FindingCode, words: &str) -> Finding {
 
 fn promote_all(lab: &Lab) {
     lab.docker("node promote node01 node02");
-    wait_for("three managers", || lab.docker("node ls").matches("Reachable").count() == 2);
+    wait_for("three managers", || lab.followers_at("master") == 2);
     run(lab, "swarmnet status --wait 30");
 }
 

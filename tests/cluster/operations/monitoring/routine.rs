@@ -73,7 +73,7 @@ pub(crate) fn gives_no_finding(lab: &Lab) {
     for host in ["node01", "node02"] {
         lab.restart_daemon(host);
     }
-    wait_for("a leader", || lab.sh("node01", "docker node ls").ok());
+    wait_for("a leader", || lab.manages("node01"));
     let history = history();
     println!("{history}");
     for event in [

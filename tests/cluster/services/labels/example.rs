@@ -62,6 +62,5 @@ pub(super) fn inside(lab: &Lab, service: &str, line: &str) -> String {
 /// Updates a service, and waits for the end of the update.
 pub(super) fn update(lab: &Lab, service: &str, options: &str) {
     lab.docker(&format!("service update --detach --update-monitor 1s {options} {service}"));
-    let state = format!("docker service inspect -f '{{{{.UpdateStatus.State}}}}' {service}");
-    wait_for("the end of the update", || lab.sh("master", &state).stdout.trim() == "completed");
+    wait_for("the end of the update", || lab.update_state(service) == "completed");
 }

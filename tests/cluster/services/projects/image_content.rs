@@ -250,18 +250,12 @@ impl Services<'_> {
 
     fn change_leader(&self) {
         let lab = self.lab;
-        let managers = |host: &str| {
-            lab.sh(host, "docker node ls --format '{{.Hostname}} {{.ManagerStatus}}'").stdout
-        };
-        let has_followers =
-            |host: &str| managers(host).matches("Reachable").count() == WORKERS.len();
+        let has_followers = |host: &str| lab.followers_at(host) == WORKERS.len();
         lab.docker("node promote node01 node02");
         await_state(lab, "three managers", || HOSTS.into_iter().all(has_followers));
         lab.lab_ok(&["stop", "master", "daemon"]);
         await_state(lab, "another leader", || {
-            managers("node01")
-                .lines()
-                .any(|line| line.starts_with("node") && line.ends_with("Leader"))
+            lab.leader_at("node01").is_some_and(|leader| leader != "master")
         });
         lab.lab_ok(&["start", "master", "daemon"]);
         await_state(lab, "the former leader", || has_followers("master"));

@@ -54,7 +54,7 @@ pub(crate) fn cross_image_stores(lab: &Lab) {
     assert!(before.iter().zip(memory()).all(|(before, after)| after < before + GROWTH_KIB_MAX));
 
     lab.docker("node promote node02");
-    wait_for("the new manager", || lab.sh("node02", "docker node ls").ok());
+    wait_for("the new manager", || lab.manages("node02"));
     build("node02", 3, 1);
     run("node02", "swarmnet image push own");
     assert_eq!(version("node01"), "3");
@@ -115,10 +115,7 @@ pub(crate) fn report_their_copies(lab: &Lab) {
         };
         all_tasks(lab).lines().any(is_explained)
     });
-    await_state(lab, "a paused rollback", || {
-        lab.docker("service inspect app --format {{.UpdateStatus.State}}").trim()
-            == "rollback_paused"
-    });
+    await_state(lab, "a paused rollback", || lab.update_state("app") == "rollback_paused");
     assert_eq!(engine(lab, "master", "ps --quiet"), container, "the present task keeps running");
     await_warning(lab, "no node has the pushed image");
     push("3", "");

@@ -138,7 +138,7 @@ pub(crate) fn is_found_from_another_manager(lab: &Lab) {
     let first = start_with_compose(lab, "master");
     first.run(&format!("docker compose stop; {DEPLOY}; docker rm {}", store::CONTAINER));
     lab.docker("node promote node01");
-    wait_for("the new manager", || lab.sh("node01", "docker node ls").ok());
+    wait_for("the new manager", || lab.manages("node01"));
 
     let second = Project::at(lab, "node01", "/run/checkout");
     second.write("compose.override.yaml", BACKUP);

@@ -1,6 +1,9 @@
 //! A lab as a test sees it: run commands on hosts, wait for states.
 #![expect(clippy::disallowed_methods, reason = "runs commands for tests")]
 
+mod queries;
+mod sockets;
+
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt as _;
@@ -9,11 +12,14 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use swarmnet_docker_client::objects::Service;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::engine::Engine;
 use super::variant::{self, Variant};
 use super::{convergence, packages, report};
+
+pub use sockets::Socket;
 
 /// Longest wait for any state. Generous: the machine may be busy, and nothing is timed here.
 pub const DEADLINE: Duration = Duration::from_secs(90);
@@ -28,9 +34,6 @@ pub const SLEEPER: &str = "--stop-signal KILL busybox sleep 100000";
 
 /// Address of the client host.
 pub const CLIENT: &str = "10.20.20.50";
-
-/// The socket of a host that always leads to its engine.
-const ENGINE_SOCKET: &str = "/run/lab-engine.sock";
 
 /// Names of the labs that this program has started and not removed.
 static STARTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -78,7 +81,7 @@ pub fn address(host: &str) -> &'static str {
 pub struct Lab {
     name: String,
     engine: Engine,
-    /// Last command with its output: a test that fails has judged or awaited this state.
+    /// Last command or request with its answer: a test that fails has judged or awaited this state.
     last: Mutex<String>,
 }
 
@@ -184,12 +187,20 @@ impl Lab {
     /// Runs a command of the lab itself.
     pub fn lab(&self, args: &[&str]) -> Ran {
         let ran = Ran::new(&self.command(args).output().unwrap());
+        self.note_command(args, &ran);
+        ran
+    }
+
+    fn note_command(&self, args: &[&str], ran: &Ran) {
+        let code = ran.code.map_or("a signal".to_owned(), |code| code.to_string());
+        self.note(format!("{args:?} ended with {code}:\n{}", ran.text()));
+    }
+
+    fn note(&self, last: String) {
         // A test that has failed only tidies up.
         if !std::thread::panicking() {
-            let code = ran.code.map_or("a signal".to_owned(), |code| code.to_string());
-            *self.last.lock().unwrap() = format!("{args:?} ended with {code}:\n{}", ran.text());
+            *self.last.lock().unwrap() = last;
         }
-        ran
     }
 
     /// Runs a command of the lab that must succeed; returns what it printed.
@@ -291,35 +302,9 @@ impl Lab {
         wait_for(url, || self.curl(from, url).contains("Hostname"));
     }
 
-    /// Returns the first VIP of a service.
-    pub fn vip(&self, service: &str) -> String {
-        let format = "{{(index .Endpoint.VirtualIPs 0).Addr}}";
-        let vip = self.ok("master", &["docker", "service", "inspect", service, "--format", format]);
-        vip.trim().split('/').next().unwrap().to_owned()
-    }
-
-    /// Posts a body to the manager's API socket, as no CLI would; returns the status and the answer.
-    pub fn post(&self, path: &str, body: &str) -> (u16, String) {
-        self.api("master", &format!("POST {path}"), body)
-    }
-
-    /// Sends a request such as `DELETE /networks/x` to the API socket of a host; returns the status
-    /// and the answer.
-    pub fn api(&self, host: &str, request: &str, body: &str) -> (u16, String) {
-        assert!(!body.contains('\''), "the shell would end the body there: {body}");
-        let (method, path) = request.split_once(' ').unwrap();
-        let line = format!(
-            "curl -s --unix-socket ${{DOCKER_HOST#unix://}} -w ' %{{http_code}}' -X {method} \
-             -H 'Content-Type: application/json' -d '{body}' 'http://d{path}'"
-        );
-        let answer = self.sh(host, &line).stdout;
-        let (text, status) = answer.rsplit_once(' ').expect("curl writes the status last");
-        (status.parse().unwrap(), text.trim().to_owned())
-    }
-
     /// Forms the swarm once; later calls find it formed.
     pub fn form(&self) {
-        if self.on("master", &["docker", "node", "ls"]).ok() {
+        if self.manages("master") {
             return;
         }
         self.docker("swarm init --advertise-addr 10.20.20.100");
@@ -355,53 +340,44 @@ impl Lab {
 
     /// Joins a host to the manager's swarm, as a worker.
     pub fn join(&self, host: &str) {
-        let token = self.docker("swarm join-token --quiet worker");
-        self.ok(host, &["docker", "swarm", "join", "--token", token.trim(), "10.20.20.100:2377"]);
-    }
-
-    pub fn ready_nodes(&self) -> usize {
-        let ran = self.on("master", &["docker", "node", "ls", "--format", "{{.Status}}"]);
-        ran.stdout.lines().filter(|line| *line == "Ready").count()
+        let token = self.worker_token();
+        self.ok(host, &["docker", "swarm", "join", "--token", &token, "10.20.20.100:2377"]);
     }
 
     /// Removes whatever services and unused networks a case left. Containers are killed: how they are asked
     /// to stop is for cases to try, and many here ignore it.
     pub fn remove_all_services(&self) {
-        self.sh("master", "docker service rm $(docker service ls -q)");
-        let none = || self.api("master", "GET /services", "").1 == "[]";
-        let gone = || {
-            HOSTS.iter().all(|host| {
-                let left = self.task_containers(host);
-                let names: Vec<&str> = left.iter().map(String::as_str).collect();
-                names.is_empty() || {
-                    self.lab(&[&["engine", host, "--", "kill"], &names[..]].concat());
-                    false
-                }
-            })
-        };
-        wait_for("no services and no containers of tasks", || none() && gone());
-        self.sh("master", "docker network prune -f");
+        wait_for("no services", || {
+            let Ok(services) = self.get::<Vec<Service>>("master", Socket::Daemon, "/services")
+            else {
+                return false;
+            };
+            let remove = |service: &Service| {
+                self.api("master", &format!("DELETE /services/{}", service.id), "").0 == 200
+            };
+            services.iter().all(remove)
+        });
+        wait_for("no containers of tasks", || {
+            HOSTS.map(|host| self.kill_task_containers(host)) == [0; HOSTS.len()]
+        });
+        self.remove_unused_networks();
     }
 
-    /// Names of all containers of tasks on a host's engine, stopped ones too.
-    pub fn task_containers(&self, host: &str) -> Vec<String> {
-        // Cases poll this, and curl starts several times faster than the docker CLI.
-        let url =
-            r#"http://d/containers/json?all=1&filters={"label":["com.docker.swarm.task.id"]}"#;
-        let answer =
-            self.on(host, &["curl", "--silent", "--globoff", "--unix-socket", ENGINE_SOCKET, url]);
-        if !answer.ok() {
-            // The engine or its host is stopped.
-            return Vec::new();
-        }
-        let containers: Vec<serde_json::Value> = serde_json::from_str(&answer.stdout)
-            .unwrap_or_else(|_| {
-                panic!("the engine of {host} lists no containers: {}", answer.stdout)
-            });
-        // A container loses its name during its removal.
-        let names =
-            containers.iter().map(|container| container["Names"][0].as_str().unwrap_or_default());
-        names.map(|name| name.trim_start_matches('/').to_owned()).collect()
+    pub fn remove_unused_networks(&self) {
+        self.post("/networks/prune", "");
+    }
+
+    /// Returns how many containers there were.
+    fn kill_task_containers(&self, host: &str) -> usize {
+        let names = self.task_containers(host);
+        std::thread::scope(|scope| {
+            for name in &names {
+                // The engine refuses this for a container that has ended meanwhile.
+                let kill = format!("POST /containers/{name}/kill");
+                scope.spawn(move || self.call(host, Socket::Engine, &kill, "").is_ok());
+            }
+        });
+        names.len()
     }
 
     /// Returns the process of a host's engine.
@@ -421,15 +397,6 @@ impl Lab {
         let line = status.lines().find(of_host).unwrap();
         let pids = line.split("(pid ").skip(1).filter_map(|rest| rest.split(')').next());
         pids.map(|pid| pid.parse().unwrap()).collect()
-    }
-
-    /// Returns the process of a service's task on a host.
-    pub fn pid_of(&self, host: &str, service: &str) -> u32 {
-        let filter = format!("label=com.docker.swarm.service.name={service}");
-        let id = self.lab_ok(&["engine", host, "--", "ps", "-q", "--filter", &filter]);
-        let format = "{{.State.Pid}}";
-        let pid = self.lab_ok(&["engine", host, "--", "inspect", "-f", format, id.trim()]);
-        pid.trim().parse().unwrap()
     }
 
     /// Runs a command of the host in the network of a service's task.
