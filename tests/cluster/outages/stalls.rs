@@ -1,12 +1,14 @@
 //! Parts of a worker and of the leader stand still for seconds, in swarmnet and in Docker Swarm at the same time.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use serde::de::DeserializeOwned;
+use swarmnet_docker_client::objects::{Node, Task};
 use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::engine::Engine;
 
 use super::{metric, status};
-use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
+use crate::lab::{HOSTS, Lab, Socket, address, assert_contains, wait_for};
 use crate::raft::faults::others;
 
 const PARTS: [&str; 5] = ["link", "daemon", "engine", "disk", "host"];
@@ -19,13 +21,24 @@ struct Swarm {
     is_ours: bool,
 }
 
+/// What a stall has done to a swarm.
+struct Outcome {
+    /// From before the command that began the stall until after the one that ended it. On a busy machine, this is
+    /// longer than planned.
+    lasted: Duration,
+    new_tasks: usize,
+}
+
 pub(crate) fn restart_no_task(engine: Engine) {
     let [docker, ours] = [false, true].map(|is_ours| Swarm::start(engine, is_ours));
     stall_each_part(&docker, &ours, "worker");
     assert_contains(&status(&ours.lab), "is flapping");
     for swarm in [&docker, &ours] {
         swarm.docker("node promote node01 node02");
-        wait_for("three managers", || swarm.docker("node ls").matches("Reachable").count() == 2);
+        wait_for("three managers", || {
+            let statuses = swarm.list::<Node>("/nodes").into_iter().map(|node| node.manager_status);
+            statuses.filter(|status| status.reachability == "reachable").count() == HOSTS.len()
+        });
     }
     stall_each_part(&docker, &ours, "leader");
     assert!(metric(&ours.lab, "master", "swarmnet_lost_sessions_total") >= 6.0);
@@ -38,12 +51,21 @@ fn stall_each_part(docker: &Swarm, ours: &Swarm, role: &str) {
         PARTS.into_iter().flat_map(|part| [1, 5, 10].map(|seconds| (part, seconds)))
     {
         let (theirs, own) = std::thread::scope(|scope| {
-            let theirs = scope.spawn(|| docker.new_tasks_after(role, part, seconds));
-            let own = ours.new_tasks_after(role, part, seconds);
+            let theirs = scope.spawn(|| docker.outcome_of(role, part, seconds));
+            let own = ours.outcome_of(role, part, seconds);
             (theirs.join().unwrap(), own)
         });
-        println!("  {part} of the {role}, {seconds} s: {own} new tasks, {theirs} in Docker Swarm");
-        assert_eq!(own, 0, "{}", ours.lab.docker("service ps --no-trunc spread"));
+        let summary = format!(
+            "{part} of the {role}, planned for {seconds} s: {} new tasks after {:.1?}, in Docker Swarm {} after {:.1?}",
+            own.new_tasks, own.lasted, theirs.new_tasks, theirs.lasted
+        );
+        println!("  {summary}");
+        assert_eq!(
+            own.new_tasks,
+            0,
+            "{summary}\n{}",
+            ours.lab.docker("service ps --no-trunc spread")
+        );
     }
 }
 
@@ -76,22 +98,26 @@ impl Swarm {
         swarm
     }
 
-    /// Stalls a part of a node under load; returns the number of tasks that the managers have created for it.
-    fn new_tasks_after(&self, role: &str, part: &str, seconds: u64) -> usize {
+    /// Stalls a part of a node under load.
+    fn outcome_of(&self, role: &str, part: &str, seconds: u64) -> Outcome {
         let lab = &self.lab;
         let host = if role == "leader" { self.await_nodes() } else { "node01" };
-        let before = self.tasks();
+        let before: Vec<Task> = self.list("/tasks");
         let entry = address(others(host).next().unwrap());
         let only_there = (!["link", "host"].contains(&part)).then(|| port_of(host));
         let ports = [8080].into_iter().chain(only_there).filter(|_| self.is_ours);
         let loads = Vec::from_iter(
             ports.map(|port| Client::outside(lab, &format!("{entry}:{port}")).load()),
         );
+        let began = Instant::now();
         self.stall(host, part, Duration::from_secs(seconds));
+        let lasted = began.elapsed();
         self.await_nodes();
         std::thread::sleep(AFTERMATH);
-        loads.into_iter().for_each(|load| load.assert_no_failure(part));
-        self.tasks().lines().filter(|task| !before.contains(task)).count()
+        let during = format!("{part} of the {role}, for {lasted:.1?}");
+        loads.into_iter().for_each(|load| load.assert_no_failure(&during));
+        let is_new = |task: &&Task| before.iter().all(|known| known.id != task.id);
+        Outcome { lasted, new_tasks: self.list("/tasks").iter().filter(is_new).count() }
     }
 
     fn stall(&self, host: &str, part: &str, time: Duration) {
@@ -129,19 +155,25 @@ impl Swarm {
     fn await_nodes(&self) -> &'static str {
         let mut leader = None;
         wait_for("three ready nodes", || {
-            let nodes =
-                self.docker("node ls --format {{.Hostname}}:{{.ManagerStatus}}:{{.Status}}");
-            leader = HOSTS.into_iter().find(|host| nodes.contains(&format!("{host}:Leader")));
+            let nodes: Vec<Node> = self.list("/nodes");
+            let leads = nodes.iter().find(|node| node.manager_status.leader).map(Node::hostname);
+            leader = HOSTS.into_iter().find(|host| leads == Some(*host));
             leader.is_some()
-                && nodes.matches("Ready").count() == 3
-                && !nodes.contains("Unreachable")
+                && nodes.iter().filter(|node| node.is_ready()).count() == HOSTS.len()
+                && nodes.iter().all(|node| node.manager_status.reachability != "unreachable")
         });
         leader.unwrap()
     }
 
-    /// Returns the ids of all tasks.
-    fn tasks(&self) -> String {
-        self.docker(&format!("service ps -q {}", self.docker("service ls -q")))
+    /// Reads a list once the managers answer.
+    fn list<T: DeserializeOwned>(&self, path: &str) -> Vec<T> {
+        let socket = if self.is_ours { Socket::Daemon } else { Socket::Engine };
+        let mut list = None;
+        wait_for(path, || {
+            list = self.lab.get("master", socket, path).ok();
+            list.is_some()
+        });
+        list.unwrap()
     }
 
     /// Returns the lab's name for a part: Docker Swarm runs inside the engine.
