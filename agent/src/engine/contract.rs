@@ -1,5 +1,5 @@
 //! What the agent expects of an engine's containers. The fake engine runs these tests as a unit test, and
-//! `tests/cluster/engine_contract.rs` includes this file to run them on each real engine.
+//! `tests/cluster/engine/engine_contract.rs` includes this file to run them on each real engine.
 
 use std::time::Duration;
 
