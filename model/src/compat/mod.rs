@@ -28,8 +28,6 @@ mod reason;
 mod registry;
 mod service;
 mod task;
-mod version;
 
 pub use labels::without_reserved;
 pub use reason::{fold_task_reason, unfold_task_reason};
-pub(crate) use version::level_of_version;
