@@ -1,8 +1,6 @@
-//! A small cluster of simulated nodes: what the bench row `scale` does with thousands of them.
+//! A real manager with simulated nodes places thousands of tasks in few Raft entries.
 
 mod sim;
-
-use std::time::Duration;
 
 use sim::Swarm;
 use swarmnet_model::TaskState;
@@ -16,9 +14,8 @@ async fn two_thousand_tasks_run_on_fifty_nodes_and_vanish_with_their_services() 
     let swarm = Swarm::found(NODES).await;
     let nodes = sim::node::all(swarm.cluster(), swarm.addr(), NODES);
     swarm.wait("all nodes are ready", sim::are_ready).await;
-    let filled = swarm.fill(SERVICES, REPLICAS, Duration::from_millis(20)).await;
-    assert!(filled.entries < 2_000, "changes share entries: {}", filled.entries);
-    assert!(filled.placing <= filled.total, "placing is a part of it");
+    let entries = swarm.fill(SERVICES, REPLICAS).await;
+    assert!(entries < 2_000, "changes share entries: {entries}");
     let tables = swarm.tables();
     let share = usize::try_from(u64::from(SERVICES) * REPLICAS / u64::from(NODES)).unwrap();
     for node in tables.nodes.keys().filter(|id| tables.nodes[*id].manager.is_none()) {
@@ -38,7 +35,6 @@ async fn two_thousand_tasks_run_on_fifty_nodes_and_vanish_with_their_services() 
 async fn a_leader_places_two_thousand_tasks_in_few_entries() {
     let given = sim::leader::given(NODES, SERVICES, REPLICAS);
     let wanted = usize::try_from(u64::from(SERVICES) * REPLICAS).unwrap();
-    let filled = sim::leader::place(given, wanted).await;
-    assert!(filled.entries < 200, "changes share entries: {}", filled.entries);
-    assert!(filled.placing <= filled.total, "placing is a part of it");
+    let entries = sim::leader::place(given, wanted).await;
+    assert!(entries < 200, "changes share entries: {entries}");
 }

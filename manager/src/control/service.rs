@@ -5,9 +5,9 @@ use swarmnet_model::rules::up_to_date::runs_the_same;
 use swarmnet_model::rules::{service_images, service_versions};
 use swarmnet_model::service::served::Served;
 use swarmnet_model::{
-    CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
-    RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp,
-    UpdateState, UpdateStatus, Version,
+    CallError, Code, IdSource, PublishMode, RegistryAccess, RegistryAuth, RegistryLogin,
+    SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
+    UpdateStatus, Version,
 };
 
 use super::file_references::check_existence;
@@ -33,25 +33,8 @@ pub(super) fn create(
     let credentials =
         registry_auth.map(|given| with_origin(given, &spec.task.container.image, now));
     let service = Service {
-        id: id.clone(),
-        version: tables.version,
-        spec_version: tables.version,
-        created_at: now,
-        updated_at: now,
-        spec: spec.clone(),
-        previous_spec: None,
-        is_spec_repeated: false,
-        served: Default::default(),
-        constraints_before_move: Vec::new(),
-        extensions: Default::default(),
-        images: Default::default(),
-        endpoint: None,
-        update_status: None,
-        job: spec.mode.is_job().then_some(JobStatus { iteration: 0, last_execution: now }),
-        pending_delete: false,
         registry: RegistryAccess { current: credentials, previous: None },
-        // Empty: the write itself fills in the newest revisions.
-        revisions: FileRevisions::default(),
+        ..Service::new(id.clone(), spec.clone(), now)
     };
     let consent = volume_consent::of_spec(tables, &service);
     let mut decision = CallDecision::created(Change::CreateService(Box::new(service)), id);

@@ -93,40 +93,12 @@ impl World {
             network_id: NetworkId::from_text(id),
             address: "10.0.1.2/24".parse().unwrap(),
         });
-        let service = Service {
-            id: ServiceId::from_text(id),
-            version: Version(1),
-            spec_version: Version(1),
-            created_at: Timestamp::UNSET,
-            updated_at: Timestamp::UNSET,
-            spec: ServiceSpec {
-                name: id.to_owned(),
-                labels: Default::default(),
-                task: TaskSpec { container: ContainerSpec::default(), ..TaskSpec::default() },
-                mode: ServiceMode::Replicated { replicas: 1 },
-                update: None,
-                rollback: None,
-                endpoint: EndpointSpec::default(),
-                document: Default::default(),
-            },
-            previous_spec: None,
-            is_spec_repeated: false,
-            served: Default::default(),
-            constraints_before_move: Vec::new(),
-            extensions: Default::default(),
-            images: Default::default(),
-            endpoint: Some(ServiceEndpoint {
-                slot_addresses: Default::default(),
-                spec: EndpointSpec::default(),
-                ports: ports.into_iter().collect(),
-                vips: vips.into_iter().collect(),
-            }),
-            update_status: None,
-            job: None,
-            pending_delete: false,
-            registry: Default::default(),
-            revisions: Default::default(),
-        };
+        let mut service = crate::world::service(id, &[]);
+        service.endpoint = Some(ServiceEndpoint {
+            ports: ports.into_iter().collect(),
+            vips: vips.into_iter().collect(),
+            ..ServiceEndpoint::default()
+        });
         self.0.services.insert(service.id.clone(), Arc::new(service));
     }
 

@@ -61,33 +61,8 @@ fn service() -> Service {
         mode: PublishMode::Ingress,
     };
     Service {
-        id: ServiceId::from_text("web"),
-        version: Version(0),
-        spec_version: Version(0),
-        created_at: Timestamp(0),
-        updated_at: Timestamp(0),
-        spec: ServiceSpec {
-            name: "web".into(),
-            labels: Default::default(),
-            task: TaskSpec::default(),
-            mode: ServiceMode::Replicated { replicas: 1 },
-            update: None,
-            rollback: None,
-            endpoint: EndpointSpec::default(),
-            document: Default::default(),
-        },
-        previous_spec: None,
-        is_spec_repeated: false,
-        served: Default::default(),
-        constraints_before_move: Vec::new(),
-        extensions: Default::default(),
-        images: Default::default(),
         endpoint: Some(ServiceEndpoint { ports: vec![port], ..ServiceEndpoint::default() }),
-        update_status: None,
-        job: None,
-        pending_delete: false,
-        registry: Default::default(),
-        revisions: Default::default(),
+        ..crate::world::service("web", &[])
     }
 }
 

@@ -27,6 +27,32 @@ pub(crate) fn leader_tasks(
 ) -> Vec<LeaderTask> {
     let (members, inbox) = (Arc::clone(group), inbox.clone());
     let moved = (own.clone(), addr);
+    let mut tasks = task_planners();
+    tasks.extend([
+        LeaderTask::planner("rejoin", || rejoin::plan),
+        LeaderTask::planner("certificate authority", || ca::rotation::plan),
+        LeaderTask::planner("own address", move || {
+            let (id, addr) = moved.clone();
+            move |tables: &Tables, _, _| manager_address::plan(tables, &id, &addr)
+        }),
+        LeaderTask::new("dispatcher", move |store, cancel| {
+            let ((open, requests), own) = (inbox.open(), own.clone());
+            let known = (own, Arc::clone(&probe));
+            async move {
+                dispatcher::run::run(known, store, requests, Box::new(OsIds), cancel).await;
+                drop(open);
+            }
+        }),
+        LeaderTask::new("membership", move |store, cancel| {
+            let group = Arc::clone(&members);
+            async move { group.run_membership(store, cancel).await }
+        }),
+    ]);
+    tasks
+}
+
+/// Returns the planners that turn services into tasks on nodes.
+pub fn task_planners() -> Vec<LeaderTask> {
     vec![
         LeaderTask::planner("allocator", || {
             let mut allocator = Allocator::default();
@@ -51,24 +77,6 @@ pub(crate) fn leader_tasks(
         LeaderTask::planner("reaper", || {
             let mut reaper = Reaper::default();
             move |tables, now, ids| reaper.plan(tables, now, ids)
-        }),
-        LeaderTask::planner("rejoin", || rejoin::plan),
-        LeaderTask::planner("certificate authority", || ca::rotation::plan),
-        LeaderTask::planner("own address", move || {
-            let (id, addr) = moved.clone();
-            move |tables: &Tables, _, _| manager_address::plan(tables, &id, &addr)
-        }),
-        LeaderTask::new("dispatcher", move |store, cancel| {
-            let ((open, requests), own) = (inbox.open(), own.clone());
-            let known = (own, Arc::clone(&probe));
-            async move {
-                dispatcher::run::run(known, store, requests, Box::new(OsIds), cancel).await;
-                drop(open);
-            }
-        }),
-        LeaderTask::new("membership", move |store, cancel| {
-            let group = Arc::clone(&members);
-            async move { group.run_membership(store, cancel).await }
         }),
     ]
 }

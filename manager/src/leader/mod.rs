@@ -4,7 +4,7 @@
 //! on a snapshot, and proposes the changes. After a refusal, the planner plans again from the new tables.
 
 mod clock_jumps;
-pub(crate) mod loops;
+pub mod loops;
 pub(crate) mod manager_address;
 #[cfg(test)]
 mod tests;

@@ -279,24 +279,9 @@ pub(crate) fn spec(name: &str) -> ServiceSpec {
 /// Returns a service as a call creates it.
 pub(crate) fn service(name: &str, words: &[&str]) -> Service {
     let mut service = Service {
-        id: ServiceId::from_text(name),
         version: Version(1),
         spec_version: Version(1),
-        created_at: START,
-        updated_at: START,
-        spec: spec(name),
-        previous_spec: None,
-        is_spec_repeated: false,
-        served: Default::default(),
-        constraints_before_move: Vec::new(),
-        extensions: Default::default(),
-        images: Default::default(),
-        endpoint: None,
-        update_status: None,
-        job: None,
-        pending_delete: false,
-        registry: Default::default(),
-        revisions: Default::default(),
+        ..Service::new(ServiceId::from_text(name), spec(name), START)
     };
     put_words(&mut service, words);
     if words.contains(&"endpoint") {

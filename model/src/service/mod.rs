@@ -135,6 +135,31 @@ pub struct Service {
 }
 
 impl Service {
+    /// Returns a service that has not been stored yet. The store sets its versions, and chooses the newest revisions
+    /// of its secrets and configs.
+    pub fn new(id: ServiceId, spec: ServiceSpec, now: Timestamp) -> Self {
+        Self {
+            id,
+            version: Version::default(),
+            spec_version: Version::default(),
+            created_at: now,
+            updated_at: now,
+            job: spec.mode.is_job().then_some(JobStatus { iteration: 0, last_execution: now }),
+            spec,
+            previous_spec: None,
+            is_spec_repeated: false,
+            endpoint: None,
+            update_status: None,
+            pending_delete: false,
+            registry: RegistryAccess::default(),
+            revisions: FileRevisions::default(),
+            images: ServiceImages::default(),
+            served: ServedVersions::default(),
+            constraints_before_move: Vec::new(),
+            extensions: Extensions::new(),
+        }
+    }
+
     /// Keeps the present spec, with credentials and data, for a rollback. Exception: if the present
     /// spec differs from the kept spec only by newer data, and no update has brought these data to
     /// the tasks yet, the kept spec stays. `docker stack deploy` sends changed configs one by one,

@@ -1,31 +1,25 @@
-//! A leader without nodes: its planners on Raft on disk, for what placing and committing cost alone.
+//! A leader without nodes: its planners on Raft on disk, to count the entries that placing tasks takes.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use swarmnet_manager::allocator::Allocator;
 use swarmnet_manager::encryption::autolock::Autolock;
 use swarmnet_manager::ids::OsIds;
-use swarmnet_manager::leader::{self, LeaderTask};
-use swarmnet_manager::orchestrator::Orchestrator;
+use swarmnet_manager::leader::{self, loops::task_planners};
 use swarmnet_manager::raft::{Leader, Member, RaftConfig, RaftGroup};
-use swarmnet_manager::scheduler::Scheduler;
 use swarmnet_manager::store::{Change, Store};
 use swarmnet_model::limits::CHANGES_PER_TRANSACTION;
 use swarmnet_model::{
-    NodeId, NodeState, NodeStatus, Role, Service, ServiceId, ServiceSpec, Tables, TaskState,
-    Timestamp, Version,
+    NodeId, NodeState, NodeStatus, Role, Service, ServiceId, Tables, TaskState, Timestamp,
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Filled, MANAGER, MachineClock, PATIENCE, cluster, identity, known, node_addr, node_id, spec,
-    until,
+    MANAGER, MachineClock, PATIENCE, cluster, identity, known, node_addr, node_id, spec, until,
 };
 
-/// Plans and commits until every task that `given` asks for is on a node.
-pub(crate) async fn place(given: Vec<Change>, wanted: usize) -> Filled {
+/// Plans and commits until every task that `given` asks for is on a node. Returns the number of Raft entries.
+pub(crate) async fn place(given: Vec<Change>, wanted: usize) -> u64 {
     let (cluster, files) = (cluster(), tempfile::tempdir().unwrap());
     let node_id = NodeId::from_text(MANAGER);
     let config = RaftConfig {
@@ -45,21 +39,18 @@ pub(crate) async fn place(given: Vec<Change>, wanted: usize) -> Filled {
         store.propose(some).await.unwrap();
     }
     let (cancel, mut running) = (CancellationToken::new(), JoinSet::new());
-    let (began, before) = (Instant::now(), store.snapshot().version);
-    running.spawn(leader::run(Arc::clone(&group), store.clone(), planners(), cancel.clone()));
+    let before = store.snapshot().version;
+    running.spawn(leader::run(Arc::clone(&group), store.clone(), task_planners(), cancel.clone()));
     let placed = |tables: &Tables| {
         let tasks = tables.tasks.values();
         tasks.filter(|task| task.status.state >= TaskState::Assigned).count()
     };
-    until(&store, "some tasks are placed", |tables| placed(tables) > 0).await;
-    let first = Instant::now();
     until(&store, "all tasks are placed", |tables| placed(tables) == wanted).await;
-    let (total, placing) = (began.elapsed(), first.elapsed().max(Duration::from_millis(1)));
     let entries = store.snapshot().version.0 - before.0;
     cancel.cancel();
     while running.join_next().await.is_some() {}
     group.stop().await;
-    Filled { total, placing, entries }
+    entries
 }
 
 /// A cluster whose nodes are ready and whose services have no tasks yet.
@@ -71,47 +62,10 @@ pub(crate) fn given(nodes: u32, services: u32, replicas: u64) -> Vec<Change> {
         let status = NodeStatus::new(NodeState::Ready, "", addr.into());
         changes.push(Change::SetNodeStatus { id: NodeId::from_text(id), status });
     }
-    let services = (0..services).map(|at| service(spec(&format!("s{at}"), replicas)));
+    let services = (0..services).map(|at| {
+        let spec = spec(&format!("s{at}"), replicas);
+        Service::new(ServiceId::generate(&mut OsIds), spec, Timestamp::UNSET)
+    });
     changes.extend(services.map(|service| Change::CreateService(Box::new(service))));
     changes
-}
-
-pub(crate) fn service(spec: ServiceSpec) -> Service {
-    Service {
-        id: ServiceId::generate(&mut OsIds),
-        version: Version::default(),
-        spec_version: Version::default(),
-        created_at: Timestamp::UNSET,
-        updated_at: Timestamp::UNSET,
-        spec,
-        previous_spec: None,
-        is_spec_repeated: false,
-        served: Default::default(),
-        constraints_before_move: Vec::new(),
-        extensions: Default::default(),
-        images: Default::default(),
-        endpoint: None,
-        update_status: None,
-        job: None,
-        pending_delete: false,
-        registry: Default::default(),
-        revisions: Default::default(),
-    }
-}
-
-fn planners() -> Vec<LeaderTask> {
-    vec![
-        LeaderTask::planner("allocator", || {
-            let mut allocator = Allocator::default();
-            move |tables, now, ids| allocator.plan(tables, now, ids)
-        }),
-        LeaderTask::planner("orchestrator", || {
-            let mut orchestrator = Orchestrator::default();
-            move |tables, now, ids| orchestrator.plan(tables, now, ids)
-        }),
-        LeaderTask::planner("scheduler", || {
-            let mut scheduler = Scheduler::default();
-            move |tables, now, ids| scheduler.plan(tables, now, ids)
-        }),
-    ]
 }

@@ -34,16 +34,6 @@ pub(crate) struct Swarm {
     host: Host,
 }
 
-/// How a cluster got its tasks.
-pub(crate) struct Filled {
-    /// From the first service's creation until every task runs.
-    pub(crate) total: Duration,
-    /// From the first task on a node to the last, Raft included.
-    pub(crate) placing: Duration,
-    /// Raft entries.
-    pub(crate) entries: u64,
-}
-
 impl Swarm {
     /// Founds a cluster in which `nodes` workers are known and none has come yet.
     pub(crate) async fn found(nodes: u32) -> Self {
@@ -73,41 +63,21 @@ impl Swarm {
         until(self.host.manager.store(), what, there).await;
     }
 
-    /// Creates services and waits until all their tasks run; looks at the state every so often.
-    pub(crate) async fn fill(&self, services: u32, replicas: u64, look_every: Duration) -> Filled {
+    /// Creates services and waits until all their tasks run. Returns the number of Raft entries.
+    pub(crate) async fn fill(&self, services: u32, replicas: u64) -> u64 {
         let wanted = usize::try_from(u64::from(services) * replicas).unwrap();
-        let (began, before) = (Instant::now(), self.tables().version);
+        let before = self.tables().version;
         for service in 0..services {
             let spec = Box::new(spec(&format!("s{service}"), replicas));
-            self.host
-                .manager
-                .call(Call::CreateService { spec, registry_auth: None })
-                .await
-                .unwrap();
+            let call = Call::CreateService { spec, registry_auth: None };
+            self.host.manager.call(call).await.unwrap();
         }
-        let (mut first, mut last) = (None, None);
-        loop {
-            let tables = self.tables();
-            let reached = |state: TaskState| {
-                let tasks = tables.tasks.values();
-                tasks.filter(|task| task.status.state >= state && task.is_live()).count()
-            };
-            let (placed, now) = (reached(TaskState::Assigned), Instant::now());
-            if placed > 0 {
-                first.get_or_insert(now);
-            }
-            if placed == wanted {
-                last.get_or_insert(now);
-            }
-            if reached(TaskState::Running) == wanted {
-                break;
-            }
-            assert!(began.elapsed() < PATIENCE, "not in time: all run: {}", told(&tables));
-            tokio::time::sleep(look_every).await;
-        }
-        let (first, last) = (first.unwrap_or(began), last.unwrap_or_else(Instant::now));
-        let entries = self.tables().version.0 - before.0;
-        Filled { total: began.elapsed(), placing: last - first, entries }
+        let running = |tables: &Tables| {
+            let tasks = tables.tasks.values();
+            tasks.filter(|task| task.status.state >= TaskState::Running && task.is_live()).count()
+        };
+        self.wait("all tasks run", |tables| running(tables) == wanted).await;
+        self.tables().version.0 - before.0
     }
 
     pub(crate) async fn remove_services(&self) {

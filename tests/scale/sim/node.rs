@@ -70,6 +70,7 @@ async fn session(
         architecture: "x86_64".to_owned(),
         nano_cpus: 64_000_000_000,
         memory_bytes: 256 << 30,
+        level: Some(swarmnet_model::feature::Level::current()),
         engine_version: Some("simulated".to_owned()),
         ..NodeDescription::default()
     };

@@ -71,34 +71,12 @@ pub(super) fn network(id: &str, vni: u32, subnet: &str) -> Network {
 }
 
 pub(super) fn service(id: &str, name: &str) -> Service {
+    let mut spec = crate::world::spec(name);
+    spec.task = TaskSpec::default();
     Service {
-        id: ServiceId::from_text(id),
         version: Version(99),
         spec_version: Version(99),
-        created_at: Timestamp(99),
-        updated_at: Timestamp(99),
-        spec: ServiceSpec {
-            name: name.to_owned(),
-            labels: Default::default(),
-            task: TaskSpec::default(),
-            mode: ServiceMode::Replicated { replicas: 1 },
-            update: None,
-            rollback: None,
-            endpoint: EndpointSpec::default(),
-            document: Default::default(),
-        },
-        previous_spec: None,
-        is_spec_repeated: false,
-        served: Default::default(),
-        constraints_before_move: Vec::new(),
-        extensions: Default::default(),
-        images: Default::default(),
-        endpoint: None,
-        update_status: None,
-        job: None,
-        pending_delete: false,
-        registry: Default::default(),
-        revisions: Default::default(),
+        ..Service::new(ServiceId::from_text(id), spec, Timestamp(99))
     }
 }
 
