@@ -3,8 +3,10 @@
 //! A new feature gets the next level, also within a release. Each node reports the level of its program. After a
 //! release, [`Level::MINIMUM`] becomes its level, and its features leave the table together with their checks.
 
+use serde::Deserialize;
+
 /// Position in the order of features: a program has all features up to its level.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub struct Level(pub u32);
 
 impl Level {

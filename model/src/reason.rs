@@ -1,7 +1,10 @@
 //! Pure: reason codes beside the messages of tasks and nodes. Decisions read the code, people the message.
 
+use serde::Deserialize;
+
 /// Reason for the status of a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum TaskReason {
     /// The task's node no longer meets its constraints or reservations.
     Enforced,
@@ -30,7 +33,8 @@ pub enum TaskReason {
 }
 
 /// Reason why a node is not ready.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum NodeReason {
     /// The node has left the swarm.
     Left,

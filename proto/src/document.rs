@@ -123,7 +123,8 @@ mod tests {
                 decode("description", &encode(description)).unwrap();
             fields.keys().cloned().collect::<Vec<_>>()
         };
-        assert_eq!(fields(&described), fields(&plain));
+        // The previous release reads `extensions`, and refuses any other field.
+        assert_eq!(fields(&described), [fields(&plain), vec!["extensions".to_owned()]].concat());
         let stored = r#"["LocalVolume","data"],["Device","/dev/dri"],["AbsentDevice","/dev/fuse"]"#;
         assert!(String::from_utf8_lossy(&encode(&described)).contains(stored));
     }

@@ -97,7 +97,7 @@ impl Preparer {
                 self.files.deliver(&context, facts.root).await?;
                 write_hosts(task, &networks, &request, &known.id)?;
                 self.connect(&known.id, &known.networks, &request).await?;
-                if task.slot_facts.images.is_empty() && task.slot_facts.rollback_digest.is_none() {
+                if task.slot_facts.images.is_empty() {
                     prepared.image_digest =
                         self.images.hold_tag(&task.spec.container.image).await?;
                 }

@@ -117,8 +117,6 @@ impl TaskImages {
         let main_image = &task.spec.container.image;
         let architecture = architecture(context.node_architecture);
         let report = task.slot_facts.images.report_for(context.node_id, architecture);
-        let earlier_digest =
-            report.map(|report| &report.digest).or(task.slot_facts.rollback_digest.as_ref());
         let mut resolved = ResolvedImages::default();
         for image in task.spec.container.images() {
             if let Some(contents) = task.slot_facts.images.pushed.get(image) {
@@ -129,8 +127,9 @@ impl TaskImages {
                 let key = (format!("{image} {content}"), None);
                 let local = self.fetches.run(key, self.pushed(task, image, content)).await?;
                 resolved.prescribed.insert(image.to_owned(), local);
-            } else if let Some(digest) = earlier_digest.filter(|_| image == main_image) {
-                let ran_here = report.is_some_and(|report| report.nodes.contains(context.node_id));
+            } else if let Some(report) = report.filter(|_| image == main_image) {
+                let digest = &report.digest;
+                let ran_here = report.nodes.contains(context.node_id);
                 let local = self.earlier(task, digest, ran_here, logins).await?;
                 self.hold(&local.id, &held_name(image, digest)).await?;
                 resolved.prescribed.insert(image.to_owned(), local);

@@ -236,7 +236,6 @@ fn explain_loss(task: &Task) -> Option<Change> {
 pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Timestamp) -> Task {
     let cluster = tables.cluster.as_ref();
     let images = service_images::of_next_task(tables, service);
-    let rollback_digest = images.reported.first().map(|image| image.digest.clone());
     Task {
         id,
         version: tables.version,
@@ -260,7 +259,7 @@ pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Time
         history: Vec::new(),
         mesh: None,
         revisions: service.revisions.current.clone(),
-        slot_facts: SlotFacts { images, rollback_digest, ..SlotFacts::default() },
+        slot_facts: SlotFacts { images, ..SlotFacts::default() },
         extensions: Default::default(),
     }
 }

@@ -1,6 +1,7 @@
-//! Stored forms of the fields that managers of 0.1 and 0.2 do not know. These texts never change.
+//! The forms that this version writes, and the other forms that it reads. A text that has been stored stays readable.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
@@ -29,8 +30,51 @@ fn stored<T: Serialize + DeserializeOwned + PartialEq + Debug>(object: &T) -> Va
     serde_json::to_value(object).unwrap()
 }
 
+/// Decodes the stored form of an object after an edit.
+fn read_edited<T: Serialize + DeserializeOwned + PartialEq + Debug>(
+    object: &T,
+    edit: impl FnOnce(&mut Value),
+) -> T {
+    let mut document = stored(object);
+    edit(&mut document);
+    decode_whole(&encode(&document)).unwrap()
+}
+
+/// Returns the extensions of an object. They must also be read from the place to which `put` moves each of them.
+fn extensions<T: Serialize + DeserializeOwned + PartialEq + Debug>(
+    object: &T,
+    put: fn(&mut Value, &str, &str),
+) -> Value {
+    let extensions = stored(object)["extensions"].take();
+    let read = read_edited(object, |document| {
+        document.as_object_mut().unwrap().remove("extensions");
+        for (name, value) in extensions.as_object().unwrap() {
+            put(document, name, value.as_str().unwrap());
+        }
+    });
+    assert_eq!(read, *object);
+    extensions
+}
+
+fn in_service_labels(task: &mut Value, name: &str, value: &str) {
+    task["service_labels"][format!("swarmnet.extension.{name}")] = json!(value);
+}
+
+fn in_labels(object: &mut Value, name: &str, value: &str) {
+    object["spec"]["labels"][format!("swarmnet.extension.{name}")] = json!(value);
+}
+
+fn in_plugins(description: &mut Value, name: &str, value: &str) {
+    let plugin = json!(["Extension", format!("{name}={value}")]);
+    description["plugins"].as_array_mut().unwrap().push(plugin);
+}
+
+fn in_revisions(service: &mut Value, name: &str, value: &str) {
+    service["revisions"]["previous"][format!("swarmnet.extension.{name}={value}")] = json!(0);
+}
+
 #[test]
-fn facts_of_a_slot_are_labels() {
+fn facts_of_a_slot_are_labels_and_extensions() {
     let (mut task, mut record, node) = (task(), SlotRecord::default(), NodeId::from_text("n1"));
     record.add_restart(Timestamp(1), 3);
     record.add_restart(Timestamp(2), 3);
@@ -38,7 +82,6 @@ fn facts_of_a_slot_are_labels() {
     task.service_labels.clear();
     task.slot_facts = SlotFacts {
         images: Default::default(),
-        rollback_digest: None,
         history: None,
         record: Some(record),
         last_node: Some(node),
@@ -48,13 +91,13 @@ fn facts_of_a_slot_are_labels() {
     task.extensions.insert("tide".into(), "low".into());
     let labels = json!({
         "swarmnet.slot": "1@1 1@2 1@2@n1", "swarmnet.slot.node": "n1", "swarmnet.slot.replaces": "t1",
-        "swarmnet.extension.logical-time": "7", "swarmnet.extension.tide": "low",
     });
     assert_eq!(stored(&task)["service_labels"], labels);
+    assert_eq!(extensions(&task, in_service_labels), json!({"logical-time": "7", "tide": "low"}));
 }
 
 #[test]
-fn records_about_volumes_are_a_label_of_the_swarm() {
+fn records_about_volumes_are_an_extension_of_the_swarm() {
     let (mut cluster, nodes) = (cluster(), ["n1", "n2"].map(NodeId::from_text));
     cluster.spec.labels.clear();
     cluster.volumes.outdate("a", nodes.each_ref(), Timestamp(1));
@@ -72,7 +115,7 @@ fn records_about_volumes_are_a_label_of_the_swarm() {
         r#"{"moves":[{"id":"m","volumes":["c"],"from":"n1","to":"n2","phase":"stopped","renewed_at":2}],"#,
         r#""outdated":[{"volume":"a","node":"n1","successor":"n2","since":1}],"lost":[{"volume":"b","hostname":"h"}]}"#
     );
-    assert_eq!(stored(&cluster)["spec"]["labels"], json!({"swarmnet.extension.volumes": text}));
+    assert_eq!(extensions(&cluster, in_labels), json!({"volumes": text}));
 }
 
 #[test]
@@ -83,27 +126,24 @@ fn a_label_of_the_user_with_this_name_is_no_record() {
 }
 
 #[test]
-fn facts_of_a_node_are_labels_and_plugins() {
+fn facts_of_a_node_are_extensions() {
     let (mut node, mut description) = (node(), description());
     node.spec.labels.clear();
     node.volume_uses = [("a".into(), Timestamp(1)), ("b".into(), Timestamp(2))].into();
     node.extensions.insert("tide".into(), "low".into());
     node.lost_labels = [("db".into(), "true".into())].into();
-    let labels = json!({
-        "swarmnet.extension.volume-uses": "a@1/b@2",
-        "swarmnet.extension.lost-labels": r#"{"db":"true"}"#,
-        "swarmnet.extension.tide": "low",
-    });
-    assert_eq!(stored(&node)["spec"]["labels"], labels);
+    let facts = json!({"volume-uses": "a@1/b@2", "lost-labels": r#"{"db":"true"}"#, "tide": "low"});
+    assert_eq!(extensions(&node, in_labels), facts);
 
     (description.plugins, description.engine_version, description.level) =
         (Vec::new(), None, Some(Level(7)));
     description.volumes.empty = ["a".into()].into();
     description.volumes.shared = ["b".into(), "c".into()].into();
     description.extensions.insert("tide".into(), "a=b".into());
-    let plugins = ["empty-volumes=a", "level=7", "shared-volumes=b/c", "tide=a=b"];
-    assert_eq!(stored(&description)["plugins"], json!(plugins.map(|it| ("Extension", it))));
-    assert_eq!(stored(&description)["engine_version"], "");
+    let facts = json!({"empty-volumes": "a", "level": "7", "shared-volumes": "b/c", "tide": "a=b"});
+    assert_eq!(extensions(&description, in_plugins), facts);
+    let read = read_edited(&description, |document| document["engine_version"] = json!(""));
+    assert_eq!(read.engine_version, None);
 }
 
 #[test]
@@ -118,7 +158,7 @@ fn the_origin_of_a_login_is_a_member_of_its_credentials() {
 }
 
 #[test]
-fn texts_of_earlier_versions_have_their_reasons() {
+fn known_texts_have_their_reasons() {
     for (message, err, reason) in [
         ("task rejected by constraint enforcer", "", Some(TaskReason::Enforced)),
         ("started", "the Docker Engine or its host was stopped", Some(TaskReason::Interrupted)),
@@ -202,18 +242,21 @@ fn images_of_a_service_are_an_entry_among_the_previous_revisions() {
 }
 
 #[test]
-fn images_of_a_task_are_labels() {
+fn images_of_a_task_are_an_extension() {
     let mut task = task();
-    task.service_labels.clear();
-    task.slot_facts = SlotFacts {
-        images: image_content(),
-        rollback_digest: Some("d".into()),
-        ..SlotFacts::default()
-    };
-    let labels = json!({
-        "swarmnet.extension.images": IMAGE_CONTENT, "swarmnet.extension.rollback-digest": "d",
-    });
-    assert_eq!(stored(&task)["service_labels"], labels);
+    task.slot_facts.images = image_content();
+    assert_eq!(extensions(&task, in_service_labels), json!({"images": IMAGE_CONTENT}));
+    let with_copy = read_edited(&task, |task| in_service_labels(task, "rollback-digest", "d"));
+    assert_eq!(with_copy, task);
+}
+
+#[test]
+fn the_digest_of_a_rollback_is_read_as_a_report_for_all_nodes() {
+    let task = read_edited(&task(), |task| in_service_labels(task, "rollback-digest", "d"));
+    let report = task.slot_facts.images.report_for(&NodeId::from_text("n1"), "amd64").unwrap();
+    assert_eq!(report.digest, "d");
+    assert!(report.nodes.is_empty(), "no node has run it");
+    assert_eq!(stored(&task)["extensions"].get("rollback-digest"), None);
 }
 
 #[test]
@@ -244,11 +287,11 @@ fn the_history_of_a_slot_is_an_extension_of_its_task() {
         r#""updated_at":5},"ran_since":6,"has_served":true,"is_restart":true,"allows_stand_in":true,"failed_successors":2,"#,
         r#""images":{"pushed":{"a:1":{"amd64":"c"}},"digests":[["n1","d"]]}}"#
     );
-    assert_eq!(stored(&task)["service_labels"], json!({"swarmnet.extension.slot-history": text}));
+    assert_eq!(extensions(&task, in_service_labels), json!({"slot-history": text}));
 }
 
 #[test]
-fn extensions_of_a_service_are_entries_among_the_previous_revisions() {
+fn served_versions_are_an_extension_of_their_service() {
     let mut recorded = service();
     recorded.served = ServedVersions {
         current: Served::Never,
@@ -256,37 +299,66 @@ fn extensions_of_a_service_are_entries_among_the_previous_revisions() {
         rolled_back_iteration: Some(2),
     };
     recorded.extensions.insert("tide".into(), "a=b".into());
-    let mut expected = stored(&service());
-    let entries = &mut expected["revisions"]["previous"];
-    entries[r#"swarmnet.extension.served={"current":"never","previous":{"since":1},"rolled_back_iteration":2}"#] =
-        json!(0);
-    entries["swarmnet.extension.tide=a=b"] = json!(0);
-    assert_eq!(stored(&recorded), expected);
+    let served = r#"{"current":"never","previous":{"since":1},"rolled_back_iteration":2}"#;
+    assert_eq!(extensions(&recorded, in_revisions), json!({"served": served, "tide": "a=b"}));
 }
 
-/// Reads an object to which a later version has added the field `extensions`, and checks that it can be stored again.
-fn with_real_field<T: Serialize + DeserializeOwned + PartialEq + Debug>(
+/// Reads an object with further fields, and checks that it can be stored again without them.
+fn with_plain_fields<T: Serialize + DeserializeOwned + PartialEq + Debug>(
     object: &T,
-    extensions: &Value,
+    fields: &Value,
 ) -> T {
-    let mut document = stored(object);
-    document["extensions"] = extensions.clone();
-    let read: T = decode_whole(&encode(&document)).unwrap();
-    assert_eq!(stored(&read).get("extensions"), None, "version 0.4 would refuse the field");
+    let fields = fields.as_object().unwrap();
+    let read =
+        read_edited(object, |document| document.as_object_mut().unwrap().extend(fields.clone()));
+    let document = stored(&read);
+    assert!(fields.keys().all(|name| document.get(name).is_none()), "{document}");
     read
 }
 
 #[test]
-fn extensions_are_also_read_from_a_real_field() {
-    let unknown = json!({"tide": "low"});
-    let kept = [
-        with_real_field(&cluster(), &unknown).extensions,
-        with_real_field(&node(), &unknown).extensions,
-        with_real_field(&description(), &unknown).extensions,
-        with_real_field(&service(), &unknown).extensions,
-        with_real_field(&task(), &unknown).extensions,
-    ];
-    assert_eq!(json!(kept), json!(vec![unknown; 5]));
-    let known = with_real_field(&task(), &json!({"logical-time": "7"}));
-    assert_eq!(known.logical_time(), Timestamp(7));
+fn folded_fields_are_also_read_under_their_own_names() {
+    let events = json!([{"time": 1, "volume": "a", "text": "t"}]);
+    let tags = json!({"a:1": {"contents": {"amd64": "c"}, "pushed_at": 1}});
+    let cluster =
+        with_plain_fields(&cluster(), &json!({"volumes": {"events": events}, "pushed_tags": tags}));
+    assert_eq!(json!(cluster.volumes.events), events);
+    assert_eq!(json!(cluster.pushed_tags), tags);
+
+    let node =
+        with_plain_fields(&node(), &json!({"volume_uses": {"a": 1}, "lost_labels": {"b": "c"}}));
+    assert_eq!(node.volume_uses["a"], Timestamp(1));
+    assert_eq!(node.lost_labels["b"], "c");
+
+    let fields = json!({
+        "level": 40, "volumes": {"local": ["a"], "shared": ["b"]}, "devices": {"/dev/x": true},
+        "host_network": {"has_handed_over": true},
+    });
+    let description = with_plain_fields(&description(), &fields);
+    assert_eq!(description.level, Some(Level(40)));
+    assert!(description.volumes.local.contains("a") && description.volumes.shared.contains("b"));
+    assert!(description.devices["/dev/x"] && description.host_network.unwrap().has_handed_over);
+
+    let fields = json!({
+        "is_spec_repeated": true, "served": {"current": "failed"}, "constraints_before_move": ["a"],
+        "images": {"current": image_content(), "previous": {}},
+    });
+    let service = with_plain_fields(&service(), &fields);
+    assert!(service.is_spec_repeated);
+    assert_eq!(service.served.current, Served::Failed);
+    assert_eq!(service.constraints_before_move, ["a"]);
+    assert_eq!(service.images.current, image_content());
+
+    let facts = json!({"logical_time": 7, "record": {"restarts": [{"count": 2, "last": 1}]}});
+    let task = with_plain_fields(&task(), &json!({"slot_facts": facts}));
+    assert_eq!(task.logical_time(), Timestamp(7));
+    assert_eq!(task.slot_facts.record.unwrap().restarts(Duration::ZERO, Timestamp(1)), 2);
+
+    let digest = format!("sha256:{}", "a".repeat(64));
+    let status =
+        with_plain_fields(&task_status(), &json!({"reason": "node-lost", "image_digest": digest}));
+    assert_eq!(status.reason, Some(TaskReason::NodeLost));
+    assert_eq!(status.image_digest, Some(digest));
+    let status = with_plain_fields(&node_status(), &json!({"reason": "left-out"}));
+    assert_eq!(status.reason, Some(NodeReason::LeftOut));
 }

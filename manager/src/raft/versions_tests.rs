@@ -29,8 +29,6 @@ use crate::store::Transaction;
 
 /// Newest released format; its files and all earlier ones never change.
 const RELEASED: u32 = 8;
-/// Format of the oldest release to which a manager can go back.
-const OLDEST_FOR_DOWNGRADE: u32 = 7;
 /// Fields and changes of earlier formats that were renamed or dropped.
 const GONE: [&str; 2] = ["SetNodeRole", "removed_nodes"];
 
@@ -154,7 +152,7 @@ async fn a_newer_format_is_refused_with_advice() {
 #[tokio::test]
 async fn earlier_formats_are_read_whole() {
     for (format, stored) in fixtures() {
-        let both_ways = (OLDEST_FOR_DOWNGRADE..=RELEASED).contains(&format);
+        let both_ways = format == RELEASED;
         let copy = copy_of(&stored);
         let (mut log, closed) = open(copy.path()).unwrap();
         assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(3, 1)));

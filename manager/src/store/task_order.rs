@@ -1,6 +1,6 @@
 //! Pure: gives new tasks a logical time if the leader's clock would sort them before older tasks.
 //!
-//! The leader does this before it proposes a transaction, so that managers of every version store the same tasks.
+//! The leader does this before it proposes a transaction, so that all managers store the same tasks.
 //!
 //! Tasks therefore sort in the order of the Raft log, whatever the leaders' clocks show. The simulation checks this.
 

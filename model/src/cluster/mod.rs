@@ -118,12 +118,12 @@ pub struct Cluster {
     /// True from the first policy label on. Until then, the nodes need no facts for policies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_policy: bool,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub volumes: volumes::VolumeRecords,
     /// By their canonical names.
-    #[serde(skip)]
-    pub pushed_tags: BTreeMap<String, PushedTag>,
     #[serde(default, skip_serializing)]
+    pub pushed_tags: BTreeMap<String, PushedTag>,
+    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
 

@@ -23,25 +23,25 @@ pub struct VolumeRecords {
     pub outdated: Vec<OutdatedCopy>,
     /// The oldest first.
     pub lost: Vec<LostVolume>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub left: Vec<LeftCopy>,
     /// The oldest first.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub suspended: Vec<SuspendedMark>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub consents: Vec<Consent>,
     /// Volumes whose sole writers wait for a decision of the operator. Only a restore and the replacement of a node
     /// add entries, at most one for each volume that the nodes have used.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub held: BTreeMap<String, Hold>,
     /// The oldest first.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub former_homes: Vec<FormerHome>,
     /// By the name of the service, so that a record outlasts `docker stack rm`.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub original_replicas: BTreeMap<String, OriginalReplica>,
     /// The oldest first. Each manager copies them into its history.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub events: Vec<VolumeEvent>,
 }
 

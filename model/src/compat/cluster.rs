@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::labels::{put_extensions, put_json, take_extensions, take_json};
+use super::labels::{put_json, read_json, take_extensions};
 use crate::cluster::Cluster;
 
 /// Name of the extension with the records about volumes, as JSON.
 const VOLUMES: &str = "volumes";
-/// Later records have their own extensions, because earlier versions refuse unknown fields in the first.
+/// The other records have their own extensions.
 const LEFT_VOLUMES: &str = "left-volumes";
 const SUSPENDED_MARKS: &str = "suspended-volume-marks";
 const CONSENTS: &str = "volume-consents";
@@ -29,7 +29,6 @@ impl Serialize for Cluster {
         put_json(&mut stored.extensions, ORIGINAL_REPLICAS, &self.volumes.original_replicas)?;
         put_json(&mut stored.extensions, VOLUME_EVENTS, &self.volumes.events)?;
         put_json(&mut stored.extensions, PUSHED_TAGS, &self.pushed_tags)?;
-        put_extensions(&mut stored.spec.labels, &stored.extensions);
         Self::serialize(&stored, serializer)
     }
 }
@@ -38,15 +37,19 @@ impl<'de> Deserialize<'de> for Cluster {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut cluster = Self::deserialize(deserializer)?;
         cluster.extensions.extend(take_extensions(&mut cluster.spec.labels));
-        cluster.volumes = take_json(&mut cluster.extensions, VOLUMES);
-        cluster.volumes.left = take_json(&mut cluster.extensions, LEFT_VOLUMES);
-        cluster.volumes.suspended = take_json(&mut cluster.extensions, SUSPENDED_MARKS);
-        cluster.volumes.consents = take_json(&mut cluster.extensions, CONSENTS);
-        cluster.volumes.held = take_json(&mut cluster.extensions, HELD_VOLUMES);
-        cluster.volumes.former_homes = take_json(&mut cluster.extensions, FORMER_HOMES);
-        cluster.volumes.original_replicas = take_json(&mut cluster.extensions, ORIGINAL_REPLICAS);
-        cluster.volumes.events = take_json(&mut cluster.extensions, VOLUME_EVENTS);
-        cluster.pushed_tags = take_json(&mut cluster.extensions, PUSHED_TAGS);
+        read_json(&mut cluster.extensions, VOLUMES, &mut cluster.volumes);
+        read_json(&mut cluster.extensions, LEFT_VOLUMES, &mut cluster.volumes.left);
+        read_json(&mut cluster.extensions, SUSPENDED_MARKS, &mut cluster.volumes.suspended);
+        read_json(&mut cluster.extensions, CONSENTS, &mut cluster.volumes.consents);
+        read_json(&mut cluster.extensions, HELD_VOLUMES, &mut cluster.volumes.held);
+        read_json(&mut cluster.extensions, FORMER_HOMES, &mut cluster.volumes.former_homes);
+        read_json(
+            &mut cluster.extensions,
+            ORIGINAL_REPLICAS,
+            &mut cluster.volumes.original_replicas,
+        );
+        read_json(&mut cluster.extensions, VOLUME_EVENTS, &mut cluster.volumes.events);
+        read_json(&mut cluster.extensions, PUSHED_TAGS, &mut cluster.pushed_tags);
         Ok(cluster)
     }
 }

@@ -20,12 +20,6 @@ pub fn without_reserved(labels: &Labels) -> Labels {
     labels
 }
 
-pub(super) fn put_extensions(labels: &mut Labels, extensions: &Extensions) {
-    labels.extend(
-        extensions.iter().map(|(name, value)| (format!("{EXTENSION}{name}"), value.clone())),
-    );
-}
-
 pub(super) fn take_extensions(labels: &mut Labels) -> Extensions {
     let mut extensions = Extensions::new();
     labels.retain(|label, value| {
@@ -54,9 +48,18 @@ pub(super) fn put_json<T: Serialize + Default + PartialEq, E: ser::Error>(
     Ok(())
 }
 
-pub(super) fn take_json<T: DeserializeOwned + Default>(
-    extensions: &mut Extensions,
+/// Moves an entry into a field. Without a valid entry, the field keeps its value.
+pub(super) fn read<T>(
+    entries: &mut Labels,
     name: &str,
-) -> T {
-    take(extensions, name, |text| serde_json::from_str(text).ok()).unwrap_or_default()
+    field: &mut T,
+    parse: fn(&str) -> Option<T>,
+) {
+    if let Some(value) = take(entries, name, parse) {
+        *field = value;
+    }
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(entries: &mut Labels, name: &str, field: &mut T) {
+    read(entries, name, field, |text| serde_json::from_str(text).ok());
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::labels::{put_extensions, put_json, take, take_extensions, take_json};
+use super::labels::{put_json, read, read_json, take_extensions};
 use crate::clock::Timestamp;
 use crate::extensions::Extensions;
 use crate::feature::Level;
@@ -37,7 +37,6 @@ impl Serialize for Node {
         let uses = self.volume_uses.iter().map(|(name, at)| format!("{name}@{}", at.0));
         put_list(&mut stored.extensions, VOLUME_USES, uses);
         put_json(&mut stored.extensions, LOST_LABELS, &self.lost_labels)?;
-        put_extensions(&mut stored.spec.labels, &stored.extensions);
         Self::serialize(&stored, serializer)
     }
 }
@@ -46,8 +45,8 @@ impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut node = Self::deserialize(deserializer)?;
         node.extensions.extend(take_extensions(&mut node.spec.labels));
-        node.volume_uses = take(&mut node.extensions, VOLUME_USES, parse_uses).unwrap_or_default();
-        node.lost_labels = take_json(&mut node.extensions, LOST_LABELS);
+        read(&mut node.extensions, VOLUME_USES, &mut node.volume_uses, parse_uses);
+        read_json(&mut node.extensions, LOST_LABELS, &mut node.lost_labels);
         Ok(node)
     }
 }
@@ -55,7 +54,6 @@ impl<'de> Deserialize<'de> for Node {
 impl Serialize for NodeDescription {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut stored = self.clone();
-        stored.engine_version.get_or_insert_default();
         let extensions = &mut stored.extensions;
         extensions.extend(self.level.map(|level| (LEVEL.to_owned(), level.0.to_string())));
         let host_network = self.host_network.as_ref().map(host_network_text);
@@ -71,12 +69,10 @@ impl Serialize for NodeDescription {
             VOLUMES_EMPTY_AFTER_STOP,
             self.volumes.empty_after_stop.iter().cloned(),
         );
-        let extensions =
-            extensions.iter().map(|(name, value)| (EXTENSION, format!("{name}={value}")));
         let volumes = self.volumes.local.iter().map(|name| (VOLUME, name.clone()));
         let kind = |is_there: bool| if is_there { DEVICE } else { ABSENT_DEVICE };
         let devices = self.devices.iter().map(|(path, is_there)| (kind(*is_there), path.clone()));
-        let plugins = volumes.chain(devices).chain(extensions);
+        let plugins = volumes.chain(devices);
         stored.plugins.extend(plugins.map(|(kind, name)| (kind.to_owned(), name)));
         Self::serialize(&stored, serializer)
     }
@@ -86,8 +82,9 @@ impl<'de> Deserialize<'de> for NodeDescription {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut description = Self::deserialize(deserializer)?;
         description.engine_version.take_if(|version| version.is_empty());
-        let Self { plugins, volumes, devices, extensions, level, host_network, .. } =
-            &mut description;
+        let Self {
+            plugins, volumes, devices, extensions, level, host_network, egress_sources, ..
+        } = &mut description;
         for (kind, name) in std::mem::take(plugins) {
             match (kind.as_str(), name.split_once('=')) {
                 (VOLUME, _) => volumes.local.extend([name]),
@@ -98,17 +95,15 @@ impl<'de> Deserialize<'de> for NodeDescription {
                 _ => plugins.push((kind, name)),
             }
         }
-        *level = take(extensions, LEVEL, |text| text.parse().ok().map(Level));
-        *host_network = take(extensions, HOST_NETWORK, parse_host_network);
+        read(extensions, LEVEL, level, |text| Some(Some(Level(text.parse().ok()?))));
+        read(extensions, HOST_NETWORK, host_network, |text| parse_host_network(text).map(Some));
         if let Some(host) = host_network {
-            host.has_handed_over =
-                take(extensions, HANDED_OVER, |text| text.parse().ok()).unwrap_or_default();
+            read_json(extensions, HANDED_OVER, &mut host.has_handed_over);
         }
-        volumes.shared = take(extensions, SHARED_VOLUMES, parse_names).unwrap_or_default();
-        volumes.empty = take(extensions, EMPTY_VOLUMES, parse_names).unwrap_or_default();
-        volumes.empty_after_stop =
-            take(extensions, VOLUMES_EMPTY_AFTER_STOP, parse_names).unwrap_or_default();
-        description.egress_sources = take_json(extensions, EGRESS_SOURCES);
+        read(extensions, SHARED_VOLUMES, &mut volumes.shared, parse_names);
+        read(extensions, EMPTY_VOLUMES, &mut volumes.empty, parse_names);
+        read(extensions, VOLUMES_EMPTY_AFTER_STOP, &mut volumes.empty_after_stop, parse_names);
+        read_json(extensions, EGRESS_SOURCES, egress_sources);
         Ok(description)
     }
 }

@@ -1,7 +1,6 @@
 //! Pure: the stored forms of reason codes.
 //!
-//! Versions up to 0.2 have written only the texts below, and decide by them. A reason that its texts
-//! do not imply is stored after the message: `pending task scheduling [ambiguous-volume]`.
+//! The texts below imply their reasons. Any other reason is stored after the message: `pending task scheduling [ambiguous-volume]`.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -110,7 +109,7 @@ impl Serialize for TaskStatus {
         if self.reason.is_none() && self.image_digest.is_none() {
             return Self::serialize(self, serializer);
         }
-        // The code comes last, where earlier versions look for it.
+        // The code comes last, where decoding looks for it.
         let message = match &self.image_digest {
             Some(digest) => format!("{}{DIGEST_MARK}{digest}]", self.message),
             None => self.message.clone(),
@@ -123,7 +122,9 @@ impl Serialize for TaskStatus {
 impl<'de> Deserialize<'de> for TaskStatus {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut status = Self::deserialize(deserializer)?;
+        let plain = status.reason;
         unfold_task_reason(&mut status);
+        status.reason = plain.or(status.reason);
         Ok(status)
     }
 }
@@ -140,7 +141,7 @@ impl<'de> Deserialize<'de> for NodeStatus {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut status = Self::deserialize(deserializer)?;
         let coded = take_code(&mut status.message, &NODE_CODES);
-        status.reason = coded.or_else(|| node_reason_of_text(&status.message));
+        status.reason = status.reason.or(coded).or_else(|| node_reason_of_text(&status.message));
         Ok(status)
     }
 }

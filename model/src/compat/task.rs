@@ -7,12 +7,11 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::labels::{
-    LAST_NODE, REPLACES, SLOT_RECORD, put_extensions, put_json, take, take_extensions, take_json,
-};
+use super::labels::{LAST_NODE, REPLACES, SLOT_RECORD, put_json, read, read_json, take_extensions};
 use crate::clock::Timestamp;
 use crate::id::{NodeId, TaskId};
 use crate::task::Task;
+use crate::task::image_content::ReportedImage;
 use crate::task::slot_record::{SlotFacts, SlotRecord, Tally};
 
 // Names of extensions.
@@ -23,22 +22,13 @@ const SLOT_HISTORY: &str = "slot-history";
 
 impl Serialize for Task {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.slot_facts == SlotFacts::default() && self.extensions.is_empty() {
+        if self.slot_facts == SlotFacts::default() {
             return Self::serialize(self, serializer);
         }
-        let SlotFacts {
-            record,
-            history,
-            last_node,
-            replaces,
-            logical_time,
-            images,
-            rollback_digest,
-        } = &self.slot_facts;
+        let SlotFacts { record, history, last_node, replaces, logical_time, images } =
+            &self.slot_facts;
         let mut stored = self.clone();
         let extensions = &mut stored.extensions;
-        extensions
-            .extend(rollback_digest.clone().map(|digest| (ROLLBACK_DIGEST.to_owned(), digest)));
         extensions.extend(logical_time.map(|time| (LOGICAL_TIME.to_owned(), time.0.to_string())));
         put_json(extensions, IMAGES, images)?;
         put_json(extensions, SLOT_HISTORY, history)?;
@@ -50,7 +40,6 @@ impl Serialize for Task {
         let labels = &mut stored.service_labels;
         labels
             .extend(facts.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
-        put_extensions(labels, extensions);
         Self::serialize(&stored, serializer)
     }
 }
@@ -61,15 +50,21 @@ impl<'de> Deserialize<'de> for Task {
         let labels = &mut task.service_labels;
         let extensions = &mut task.extensions;
         extensions.extend(take_extensions(labels));
-        task.slot_facts = SlotFacts {
-            history: take_json(extensions, SLOT_HISTORY),
-            record: take(labels, SLOT_RECORD, parse_record),
-            last_node: take(labels, LAST_NODE, |id| Some(NodeId::from_text(id))),
-            replaces: take(labels, REPLACES, |id| Some(TaskId::from_text(id))),
-            images: take_json(extensions, IMAGES),
-            rollback_digest: take(extensions, ROLLBACK_DIGEST, |digest| Some(digest.to_owned())),
-            logical_time: take(extensions, LOGICAL_TIME, |time| time.parse().ok().map(Timestamp)),
-        };
+        let facts = &mut task.slot_facts;
+        read(labels, SLOT_RECORD, &mut facts.record, |text| parse_record(text).map(Some));
+        read(labels, LAST_NODE, &mut facts.last_node, |id| Some(Some(NodeId::from_text(id))));
+        read(labels, REPLACES, &mut facts.replaces, |id| Some(Some(TaskId::from_text(id))));
+        read_json(extensions, LOGICAL_TIME, &mut facts.logical_time);
+        read_json(extensions, SLOT_HISTORY, &mut facts.history);
+        read_json(extensions, IMAGES, &mut facts.images);
+        // The digest of a rollback is stored alone, or as a copy of the first report.
+        if let Some(digest) = extensions.remove(ROLLBACK_DIGEST)
+            && facts.images.reported.is_empty()
+        {
+            let architecture = String::new();
+            facts.images.reported.push(ReportedImage { architecture, digest, nodes: [].into() });
+            facts.images.is_restored = true;
+        }
         Ok(task)
     }
 }

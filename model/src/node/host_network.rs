@@ -3,9 +3,11 @@
 use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
+use serde::Deserialize;
 
 /// Interfaces and options of a host, as far as floating addresses depend on them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub struct HostNetwork {
     /// Addresses of the host, each with the length of its subnet's prefix.
     pub addresses: Vec<IpNetwork>,

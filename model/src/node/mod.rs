@@ -109,7 +109,7 @@ impl NodeState {
 pub struct NodeStatus {
     pub state: NodeState,
     pub message: String,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub reason: Option<NodeReason>,
     /// Advertised or observed address of the node.
     pub addr: IpAddr,
@@ -138,7 +138,8 @@ impl NodeStatus {
 }
 
 /// Named volumes of the driver `local` on a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub struct NodeVolumes {
     /// Volumes on the node's own disk.
     pub local: BTreeSet<String>,
@@ -182,7 +183,7 @@ pub struct NodeDescription {
     /// Version of swarmnet, for `swarmnet status`, which warns of nodes with different versions.
     pub swarmnet_version: String,
     /// Level of the node's program; a description without one counts as level 0.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub level: Option<Level>,
     /// `None` while the engine does not answer.
     pub engine_version: Option<String>,
@@ -201,17 +202,17 @@ pub struct NodeDescription {
     /// State of the encrypted tunnel; `None` while the node knows of no encrypted network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub volumes: NodeVolumes,
     /// Devices that services name, each with true if the node has the device.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub devices: BTreeMap<String, bool>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub egress_sources: SourceAddresses,
     /// `None` until the node has described itself with these facts.
-    #[serde(skip)]
-    pub host_network: Option<HostNetwork>,
     #[serde(default, skip_serializing)]
+    pub host_network: Option<HostNetwork>,
+    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
 
@@ -285,12 +286,12 @@ pub struct Node {
     pub keys: Vec<KeyId>,
     pub manager: Option<ManagerMember>,
     /// Local volumes that were written last on this node. Between two nodes, the later time counts.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub volume_uses: BTreeMap<String, Timestamp>,
     /// Labels of a removed node of the same name, which the operator has not set on this one. They grant nothing.
-    #[serde(skip)]
-    pub lost_labels: BTreeMap<String, String>,
     #[serde(default, skip_serializing)]
+    pub lost_labels: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
 

@@ -110,7 +110,7 @@ pub struct Service {
     /// Spec that a rollback returns to.
     pub previous_spec: Option<ServiceSpec>,
     /// True if the last update changed nothing, and `previous_spec` is absent or from an earlier one.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub is_spec_repeated: bool,
     /// `None` until the allocator has assigned VIPs and ports for the present spec.
     pub endpoint: Option<ServiceEndpoint>,
@@ -123,14 +123,14 @@ pub struct Service {
     pub registry: RegistryAccess,
     #[serde(default)]
     pub revisions: FileRevisions,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub images: ServiceImages,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub served: ServedVersions,
     /// Constraints that the last move of a volume has replaced, for a move back.
-    #[serde(skip)]
-    pub constraints_before_move: Vec<String>,
     #[serde(default, skip_serializing)]
+    pub constraints_before_move: Vec<String>,
+    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
 

@@ -114,9 +114,9 @@ pub struct Task {
     /// Revisions of the task's secrets and configs.
     #[serde(default)]
     pub revisions: Revisions,
-    #[serde(skip)]
-    pub slot_facts: SlotFacts,
     #[serde(default, skip_serializing)]
+    pub slot_facts: SlotFacts,
+    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
 
@@ -130,11 +130,11 @@ pub struct TaskStatus {
     pub state: TaskState,
     pub message: String,
     pub err: Option<String>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub reason: Option<TaskReason>,
     /// Digest that the image's tag had on the node, or the id of a locally built image; `None` for a pinned or a
     /// pushed image.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub image_digest: Option<String>,
     pub container: Option<ContainerStatus>,
     /// Address of the task's gateway interface, local to the node, to which the mesh delivers.

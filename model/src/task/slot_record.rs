@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::clock::Timestamp;
 use crate::id::{NodeId, TaskId};
 use crate::task::image_content::ImageContent;
@@ -15,11 +17,12 @@ pub const FAILURE_MEMORY: Duration = Duration::from_secs(300);
 const TALLIES_MAX: usize = 10;
 
 /// Facts about a slot that a task gets from its predecessors.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub struct SlotFacts {
     /// `None` unless the task replaces an ended task.
     pub record: Option<SlotRecord>,
-    /// `None` for the first task of a slot, and for tasks from a leader before version 0.5.
+    /// `None` for the first task of a slot.
     pub history: Option<SlotHistory>,
     /// Node on which the slot has run last, for a task with named volumes or from Docker Swarm.
     pub last_node: Option<NodeId>,
@@ -29,19 +32,18 @@ pub struct SlotFacts {
     pub logical_time: Option<Timestamp>,
     /// Content that the task must run.
     pub images: ImageContent,
-    /// The first reported digest of `images`, which is all that version 0.3 reads and writes.
-    pub rollback_digest: Option<String>,
 }
 
 /// Events that are counted together, with the time of the last event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tally {
     pub(crate) count: u64,
     pub(crate) last: Timestamp,
 }
 
 /// Restarts since the slot got the present spec, and failures by node; both oldest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct SlotRecord {
     pub(crate) restarts: Vec<Tally>,
     pub(crate) failures: Vec<(NodeId, Tally)>,
