@@ -5,6 +5,7 @@ use std::sync::Arc;
 use swarmnet_model::rules::service_images::{fetchable, has_pushes, of_next_task, pushed_tag};
 use swarmnet_model::service::image_name::canonical;
 use swarmnet_model::service::image_push::PushedContent;
+use swarmnet_model::service::served::ServedVersions;
 use swarmnet_model::task::image_content::{PushedTag, ServiceImages};
 use swarmnet_model::{
     Call, CallError, DesiredState, Node, NodeId, RegistryAuth, Service, ServiceId, ServiceMode,
@@ -341,7 +342,11 @@ fn a_node_can_fetch_only_the_image_of_its_own_live_task() {
 fn a_service_without_records_keeps_its_tasks_and_rolls_back_by_its_history() {
     for (history, expected) in [(5, "n1:old"), (0, "n1:newest")] {
         let mut swarm = Swarm::updated(GIVEN, history);
-        swarm.world.edit("web", |service| service.images = ServiceImages::default());
+        swarm.world.edit("web", |service| {
+            service.images = ServiceImages::default();
+            service.served = ServedVersions::default();
+        });
+        swarm.world.migrate();
         assert_eq!(swarm.run("newest"), "n1:new");
         swarm.roll_back();
         assert_eq!(swarm.run("newest"), expected);
@@ -349,16 +354,14 @@ fn a_service_without_records_keeps_its_tasks_and_rolls_back_by_its_history() {
 }
 
 #[test]
-fn nothing_is_recorded_while_a_manager_is_older() {
-    let mut swarm = Swarm::updated("node n1 manager version=0.3.0\nservice web", 5);
-    assert_eq!(swarm.web().images, ServiceImages::default());
+fn a_rollback_without_records_keeps_its_content() {
+    let mut swarm = Swarm::updated(GIVEN, 5);
     swarm.roll_back();
-    assert_eq!(swarm.web().images, ServiceImages::default());
     assert_eq!(swarm.run("new"), "n1:old");
-    let task = swarm.tasks().into_iter().find(Task::is_live).unwrap();
-    assert_eq!(task.slot_facts.rollback_digest.as_deref(), Some("old"));
-    let message = swarm.push("nginx", "pushed").unwrap_err().message;
-    assert!(message.contains("upgrade n1"), "{message}");
+    swarm.world.edit("web", |service| service.images = ServiceImages::default());
+    assert!(of_next_task(&swarm.world.tables, swarm.web()).is_empty());
+    swarm.world.migrate();
+    assert_eq!(of_next_task(&swarm.world.tables, swarm.web()).reported[0].digest, "old");
 }
 
 #[test]

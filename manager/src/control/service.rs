@@ -1,9 +1,7 @@
 //! Pure: service calls: create, update, roll back, remove.
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
-use swarmnet_model::rules::up_to_date::runs_the_same;
-use swarmnet_model::rules::{service_images, service_versions};
-use swarmnet_model::service::served::Served;
+use swarmnet_model::rules::service_versions::{self, NextVersion, has_newest_data};
 use swarmnet_model::{
     CallError, Code, IdSource, PublishMode, RegistryAccess, RegistryAuth, RegistryLogin,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
@@ -68,7 +66,7 @@ pub(super) fn update(
     let mut service = present.clone();
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     if *spec != present.spec || !has_newest_data(tables, present) {
-        replace_spec(tables, &mut service, spec, now);
+        service_versions::replace(tables, &mut service, NextVersion::Spec(spec), now);
     } else {
         service.repeat_spec();
     }
@@ -81,39 +79,6 @@ pub(super) fn update(
     Ok(decision)
 }
 
-/// Gives the service another spec, or the newest data for the same spec.
-pub(crate) fn replace_spec(
-    tables: &Tables,
-    service: &mut Service,
-    next: &ServiceSpec,
-    now: Timestamp,
-) {
-    let is_same_version =
-        *next == service.spec || service_versions::differs_only_by_bookkeeping(&service.spec, next);
-    // Scaling a service that was rolled back must not bring the bad data back.
-    let takes_newest_data = is_same_version || next.task != service.spec.task;
-    let gets_other_data = takes_newest_data && !has_newest_data(tables, service);
-    let is_repeated = is_same_version && !gets_other_data;
-    if is_repeated {
-        service_versions::record(tables, service, now);
-    } else {
-        service_versions::keep_for_rollback(tables, service, now);
-    }
-    service_images::begin_version(tables, service, &next.task);
-    if !runs_the_same(&service.spec, next) {
-        service.served.current = Served::Unrecorded;
-    } else if gets_other_data {
-        service.served.take_new_data();
-    }
-    if takes_newest_data {
-        // Empty: the write itself fills in the newest revisions.
-        service.revisions.current.clear();
-    }
-    service.spec = next.clone();
-    service.is_spec_repeated = is_repeated;
-    service.update_status = None;
-}
-
 /// Swaps the present spec with the previous spec.
 pub(crate) fn roll_back(
     tables: &Tables,
@@ -123,15 +88,13 @@ pub(crate) fn roll_back(
 ) -> Result<CallDecision, CallError> {
     let present = find(tables, id)?;
     check_version(present, version)?;
-    let mut service = present.clone();
-    if service.is_spec_repeated && service.previous_spec.is_none() {
-        // Clients see a previous spec, so the rollback succeeds, and changes nothing.
-        service.keep_for_rollback();
-    }
-    let Some(mut service) = service_versions::rolled_back(tables, &service, now) else {
+    // After a repeated spec, clients see a previous one. The rollback then succeeds, even if it changes nothing.
+    if present.spec_before_update().is_none() {
         let message = format!("service {id} does not have a previous spec");
         return Err(CallError::manager(Code::FailedPrecondition, message));
-    };
+    }
+    let mut service = present.clone();
+    service_versions::replace(tables, &mut service, NextVersion::Previous, now);
     check_spec(&service.spec)?;
     check_surroundings(tables, &service.spec, Some(id))?;
     renew_job(&mut service, &present.spec, false, now);
@@ -179,14 +142,6 @@ fn credentials(
         }
         RegistryAuth::OfPreviousSpec => Ok(present.registry.previous.clone()),
     }
-}
-
-/// False if the service was rolled back to older data.
-fn has_newest_data(tables: &Tables, service: &Service) -> bool {
-    service.revisions.current.iter().all(|(id, used)| {
-        let newest = tables.file_objects.get(id).and_then(|object| object.newest());
-        newest.is_none_or(|(number, _)| number == *used)
-    })
 }
 
 fn write(service: Service) -> CallDecision {

@@ -7,10 +7,9 @@ use swarmnet_model::task::NetworkAttachmentSpec;
 use swarmnet_model::testing::edit_task;
 use swarmnet_model::view::backends;
 use swarmnet_model::{
-    Attachment, ContainerSpec, DesiredState, EndpointSpec, NetworkSpec, Node, NodeDescription,
-    NodeId, NodeSpec, NodeState, NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint,
-    ServiceId, ServiceMode, ServiceSpec, Subnet, TaskId, TaskReason, TaskSpec, TaskStatus,
-    Timestamp, Version, Vip, Vni, testing,
+    Attachment, DesiredState, NetworkSpec, Node, NodeDescription, NodeId, NodeSpec, NodeState,
+    NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId, Subnet, TaskId,
+    TaskReason, TaskStatus, Timestamp, Version, Vip, Vni, testing,
 };
 
 use super::*;

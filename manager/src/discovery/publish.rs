@@ -55,7 +55,7 @@ mod tests {
         assert!(!is_private(&world.tables, &service("web", &words[..1])), "only the label is gone");
 
         let mut updated = service("web", &words);
-        updated.keep_for_rollback();
+        updated.previous_spec = Some(updated.spec.clone());
         updated.spec = service("web", &[]).spec;
         assert!(is_private(&Tables::default(), &updated));
     }

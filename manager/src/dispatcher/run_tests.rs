@@ -4,9 +4,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use swarmnet_model::{
-    DesiredState, EndpointSpec, Item, ItemKey, Node, NodeReason, NodeSpec, NodeState, NodeStatus,
-    PortSpec, PublishMode, Role, Service, ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec,
-    Task, TaskSpec, TaskState, TaskStatus, Timestamp, Version, testing,
+    DesiredState, Item, ItemKey, Node, NodeReason, NodeSpec, NodeState, NodeStatus, PortSpec,
+    PublishMode, Role, Service, ServiceEndpoint, Task, TaskState, TaskStatus, Timestamp, Version,
+    testing,
 };
 use swarmnet_proto::view;
 use tokio::time::timeout;

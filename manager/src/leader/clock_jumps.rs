@@ -39,12 +39,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_restart_delay_begins_again_when_the_clock_is_set_back() {
-        let world = World::given(
+        let mut world = World::given(
             "node n1
              service web
              task web.1 t1 n1 failed desired=shutdown
              task web.1 t2 n1 ready desired=ready",
         );
+        world.migrate();
         let mut planner = renewing(|| {
             let mut orchestrator = Orchestrator::default();
             move |tables: &Tables, now, ids: &mut dyn IdSource| orchestrator.plan(tables, now, ids)

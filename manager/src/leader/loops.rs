@@ -12,6 +12,7 @@ use crate::leader::LeaderTask;
 use crate::leader::manager_address;
 use crate::nodes::rejoin;
 use crate::orchestrator::enforcer::Enforcer;
+use crate::orchestrator::migration::Migration;
 use crate::orchestrator::reaper::Reaper;
 use crate::orchestrator::{Orchestrator, Rebalancer};
 use crate::raft::RaftGroup;
@@ -60,7 +61,10 @@ pub fn task_planners() -> Vec<LeaderTask> {
         }),
         LeaderTask::planner("orchestrator", || {
             let mut orchestrator = Orchestrator::default();
-            move |tables, now, ids| orchestrator.plan(tables, now, ids)
+            let mut migration = Migration::default();
+            move |tables, now, ids| {
+                migration.plan(tables, now).unwrap_or_else(|| orchestrator.plan(tables, now, ids))
+            }
         }),
         LeaderTask::planner("rebalancer", || {
             let mut rebalancer = Rebalancer::default();

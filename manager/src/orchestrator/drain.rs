@@ -109,12 +109,9 @@ impl<'a> ServicePass<'a> {
 /// Returns how many successors have failed to take over from the slot's oldest live task.
 pub(super) fn failed_successors(tables: &Tables, service: &Service, slot: &Slot<'_>) -> usize {
     let Some(old) = slot.live().next() else { return 0 };
-    let mut count = 0;
-    for task in successors(tables, service, slot, old) {
-        let earlier = history_of(task).map_or(count, |history| history.failed_successors);
-        count = earlier + usize::from(task.status.has_failed());
-    }
-    count
+    let Some(last) = successors(tables, service, slot, old).pop() else { return 0 };
+    let earlier = history_of(last).map_or(0, |history| history.failed_successors);
+    earlier + usize::from(last.status.has_failed())
 }
 
 /// Returns the up-to-date tasks that the slot got after `old`, on other nodes.

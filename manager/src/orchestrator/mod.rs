@@ -21,6 +21,7 @@ mod global;
 mod held_version;
 mod job;
 mod last_node;
+pub(crate) mod migration;
 mod pass;
 pub mod reaper;
 mod rebalance;

@@ -148,10 +148,6 @@ fn trim(tables: &Tables, tasks: &[&Task], plan: &mut Plan) {
     let kept = tasks.iter().filter(|task| task.desired_state != DesiredState::Remove);
     let Some(newest) = kept.max_by_key(|task| task.order()) else { return };
     let Some(service) = tables.services.get(&newest.service_id) else { return };
-    // An update that a leader before version 0.5 has begun has no records yet.
-    if service.is_updating() && newest.slot_facts.history.is_none() {
-        return;
-    }
     let cluster = tables.cluster.as_ref();
     let limit = cluster.map_or(TASK_HISTORY_LIMIT, |cluster| cluster.spec.task_history_limit);
     // A negative limit keeps all tasks.

@@ -64,7 +64,7 @@ impl<'a> ServicePass<'a> {
         policy.max_attempts == 0
             || !is_up_to_date(ended, service, self.tables)
             || !ended.status.ended_by_itself()
-            || record(slot, ended).restarts(policy.window, ended.updated_at) < policy.max_attempts
+            || record(ended).restarts(policy.window, ended.updated_at) < policy.max_attempts
     }
 
     /// True if the task could not be prepared, and the service has got registry credentials since its creation.
@@ -90,7 +90,7 @@ impl<'a> ServicePass<'a> {
         // A new leader's clock may be ahead of the clock by which the stop was ordered.
         let stopped = stopping
             .map(|other| self.stopped_by(other).max(self.leads_since.plus(other.grace_period())));
-        let due = stopped.chain(self.delay_end(&policy, slot, task)).max();
+        let due = stopped.chain(self.delay_end(&policy, task)).max();
         match due {
             Some(due) if self.now < due => self.plan.wake_by(due),
             Some(_) | None => self.set_desired(task, goal(service)),
@@ -98,14 +98,8 @@ impl<'a> ServicePass<'a> {
     }
 
     /// Returns the end of the task's restart delay, if it has one.
-    fn delay_end(&self, policy: &RestartPolicy, slot: &Slot<'a>, task: &Task) -> Option<Timestamp> {
-        let is_delayed = match history_of(task) {
-            Some(history) => history.is_restart,
-            None => {
-                let before = slot.tasks.iter().rfind(|other| other.order() < task.order())?;
-                is_restart(self.tables, before, task)
-            }
-        };
+    fn delay_end(&self, policy: &RestartPolicy, task: &Task) -> Option<Timestamp> {
+        let is_delayed = history_of(task)?.is_restart;
         is_delayed.then(|| self.timer_start(task.created_at).plus(policy.delay()))
     }
 
@@ -125,30 +119,14 @@ pub(super) fn is_restart(tables: &Tables, before: &Task, task: &Task) -> bool {
 
 /// Returns the record for a successor that has the spec of the slot's newest task.
 pub(super) fn next_record(slot: &Slot<'_>, now: Timestamp) -> Option<SlotRecord> {
-    let mut record = record(slot, slot.newest());
+    let mut record = record(slot.newest());
     add_end(&mut record, slot.newest(), now);
     (record != SlotRecord::default()).then_some(record)
 }
 
-/// Returns the slot's restarts and failures up to the start of its newest task.
-///
-/// Leaders before version 0.5 gave the record only to the replacement of an ended task. Later ends are read from the
-/// tasks that are still listed.
-fn record(slot: &Slot<'_>, newest: &Task) -> SlotRecord {
-    if history_of(newest).is_some() {
-        return newest.slot_facts.record.clone().unwrap_or_default();
-    }
-    let same: Vec<_> =
-        slot.tasks.iter().rev().take_while(|task| has_same_spec(task, newest)).collect();
-    let carried = same
-        .iter()
-        .enumerate()
-        .find_map(|(index, task)| task.slot_facts.record.clone().map(|record| (index, record)));
-    let (carrier, mut record) = carried.unwrap_or((same.len() - 1, SlotRecord::default()));
-    for pair in same[..=carrier].windows(2).rev() {
-        add_end(&mut record, pair[1], pair[0].created_at);
-    }
-    record
+/// Returns the slot's restarts and failures up to the start of a task.
+fn record(task: &Task) -> SlotRecord {
+    task.slot_facts.record.clone().unwrap_or_default()
 }
 
 /// Adds a task's end and restart to the record. Moving away from a node is no restart.

@@ -86,6 +86,7 @@ fn restarts_before_a_change_of_a_config_do_not_count() {
          task web.1 t0 n1 failed desired=shutdown
          task web.1 t1 n1 failed desired=shutdown at=1",
     );
+    world.migrate();
     world.wait(10);
     assert_eq!(world.step(plan), "");
     world.change_config("app");

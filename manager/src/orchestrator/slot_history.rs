@@ -11,15 +11,45 @@ use super::slot::{self, Slot, SlotKey};
 use super::{drain, restart};
 use crate::store::Change;
 
+/// What the tasks of a service's present version have achieved, in all slots.
+pub(super) struct VersionFacts {
+    ran_since: Option<Timestamp>,
+    has_served: bool,
+}
+
+impl VersionFacts {
+    pub(super) fn of(tables: &Tables, service: &Service, now: Timestamp) -> Self {
+        Self {
+            ran_since: service_versions::ran_since(tables, service),
+            has_served: service_versions::has_served(tables, service, now),
+        }
+    }
+
+    /// Returns the record for the slot's next task, as far as it does not depend on that task.
+    pub(super) fn history(
+        &self,
+        tables: &Tables,
+        service: &Service,
+        slot: &Slot<'_>,
+    ) -> SlotHistory {
+        SlotHistory {
+            ran_since: self.ran_since,
+            has_served: self.has_served,
+            attempt: past_attempt(tables, service, slot),
+            failed_successors: drain::failed_successors(tables, service, slot),
+            ..SlotHistory::default()
+        }
+    }
+}
+
 /// Sets the records of the tasks that `changes` create, all of which belong to the service.
 pub(super) fn pass_on(tables: &Tables, service: &Service, now: Timestamp, changes: &mut [Change]) {
     if !changes.iter().any(|change| matches!(change, Change::CreateTask(_))) {
         return;
     }
     let slots = slot::group(service, tables.tasks.of(&service.id));
-    let ran_since = service_versions::ran_since(tables, service);
-    let has_served = service_versions::has_served(tables, service, now);
-    let may_be_held = ran_since.is_none() && service.spec.options().after.is_some();
+    let version = VersionFacts::of(tables, service, now);
+    let may_be_held = version.ran_since.is_none() && service.spec.options().after.is_some();
     let previous =
         may_be_held.then(|| service_versions::previous_that_ran(tables, service, now)).flatten();
     for change in changes {
@@ -27,14 +57,10 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, now: Timestamp, change
         let Some(slot) = slots.get(&SlotKey::of(service, task)) else { continue };
         // `held_version.rs` has written the record of a task that it creates from the previous version.
         let mut history = task.slot_facts.history.take().unwrap_or_else(|| SlotHistory {
-            ran_since,
-            has_served,
-            attempt: past_attempt(tables, service, slot),
-            failed_successors: drain::failed_successors(tables, service, slot),
             allows_stand_in: previous
                 .as_ref()
                 .is_some_and(|previous| allows_stand_in(tables, previous, slot)),
-            ..SlotHistory::default()
+            ..version.history(tables, service, slot)
         });
         follow_predecessor(tables, slot, task, &mut history, now);
         task.slot_facts.history = Some(history);
@@ -58,7 +84,7 @@ fn past_attempt(tables: &Tables, service: &Service, slot: &Slot<'_>) -> Option<A
 }
 
 /// Continues the restarts and the images of the task's predecessor, if that has the same spec.
-fn follow_predecessor(
+pub(super) fn follow_predecessor(
     tables: &Tables,
     slot: &Slot<'_>,
     task: &mut Task,

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::{CallId, DesiredState, RecentCalls, Reply, Role, Tables};
+use swarmnet_model::service::served::ServedVersions;
+use swarmnet_model::{
+    CallId, DesiredState, RecentCalls, Reply, Role, SlotRecord, Tables, Timestamp,
+};
 
 use super::stored_objects::{
     VERSION, attached, attachment, cluster, description, endpoint_spec, file_object, generic,
@@ -71,7 +74,21 @@ pub(super) fn every_change() -> Vec<Change> {
             data: file_object().revisions.into_values().next(),
         },
         Change::RemoveFileObject { id: file_object().id },
+        Change::RecordVersions {
+            id: service().id,
+            expected: VERSION,
+            images: Box::default(),
+            served: ServedVersions::default(),
+        },
+        Change::RecordSlot { id: task().id, history: Box::default(), record: Some(slot_record()) },
     ]
+}
+
+fn slot_record() -> SlotRecord {
+    let mut record = SlotRecord::default();
+    record.add_restart(Timestamp(1), 3);
+    record.add_failure(&node().id, Timestamp(2));
+    record
 }
 
 /// Returns tables with an object in each.

@@ -11,11 +11,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use swarmnet_model::labels::NetworkLabels;
 use swarmnet_model::node::ManagerMember;
+use swarmnet_model::service::served::ServedVersions;
+use swarmnet_model::task::image_content::ServiceImages;
+use swarmnet_model::task::slot_history::SlotHistory;
 use swarmnet_model::{
     AttachedContainer, Attachment, CallId, Cluster, DesiredState, FileData, FileObject,
     FileObjectId, GenericResource, KeyId, Network, NetworkId, Node, NodeDescription, NodeId,
     NodeNetwork, NodeStatus, PublishedPort, Reply, Role, Service, ServiceEndpoint, ServiceId,
-    Tables, Task, TaskId, TaskStatus, Timestamp, UpdateStatus, Version, VolumeRecords,
+    SlotRecord, Tables, Task, TaskId, TaskStatus, Timestamp, UpdateStatus, Version, VolumeRecords,
 };
 
 /// Changes that are applied together, or not at all. Several transactions may share a Raft entry.
@@ -217,6 +220,20 @@ pub enum Change {
     /// Refused while a service uses the object, except services that are being removed.
     RemoveFileObject {
         id: FileObjectId,
+    },
+
+    /// Gives a stored service the records about its versions. Skipped unless `expected` is the service's version.
+    RecordVersions {
+        id: ServiceId,
+        expected: Version,
+        images: Box<ServiceImages>,
+        served: ServedVersions,
+    },
+    /// Gives a stored task the records about its predecessors. Skipped if the task has them.
+    RecordSlot {
+        id: TaskId,
+        history: Box<SlotHistory>,
+        record: Option<SlotRecord>,
     },
 }
 

@@ -15,6 +15,7 @@ use swarmnet_model::{
 };
 
 use super::volume_memory::is_sole_volume;
+use crate::store::Change;
 
 const FIRST_SLOT: u64 = 1;
 /// Number of records from which none is added in advance. The rest is left for services that are scaled up.
@@ -180,7 +181,19 @@ fn remove_unneeded(tables: &Tables, users: &VolumeUsers, records: &mut VolumeRec
     }
 }
 
-/// True if only an added replica is left, as after a scale-down under a leader of 0.4.
+/// Removes stored records whose original replica a scale-down has removed. Only the migration finds such records.
+pub(crate) fn without_lost(tables: &Tables) -> Option<Change> {
+    let mut records = tables.volume_records().clone();
+    for service in tables.kept_services() {
+        let original = records.original_replicas.get(&service.spec.name);
+        if original.is_some_and(|original| has_lost(tables, service, original)) {
+            records.original_replicas.remove(&service.spec.name);
+        }
+    }
+    Change::put_volume_records(tables, records)
+}
+
+/// True if only an added replica is left.
 fn has_lost(tables: &Tables, service: &Service, original: &OriginalReplica) -> bool {
     replicas(&service.spec) == Some(1)
         && slots(tables, service).next().is_some()
@@ -190,9 +203,6 @@ fn has_lost(tables: &Tables, service: &Service, original: &OriginalReplica) -> b
 /// False once the added replicas are deleted, and no rollback can bring them back.
 fn needs(tables: &Tables, service: &Service, original: &OriginalReplica) -> bool {
     let Some(replicas) = replicas(&service.spec) else { return false };
-    if has_lost(tables, service, original) {
-        return false;
-    }
     replicas != 1
         || service.previous_spec.as_ref().is_some_and(has_several_replicas)
         || tables.tasks.of(&service.id).any(|task| task.slot != original.slot)

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 pub(crate) use needs::mount;
 use swarmnet_model::labels::UPDATE_DEADLINE;
+use swarmnet_model::rules::service_versions::{self, NextVersion};
 use swarmnet_model::task::NetworkAttachmentSpec;
 use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{
@@ -144,6 +145,11 @@ impl World {
         self.tables.services.insert(id, Arc::new(service));
     }
 
+    /// Writes the records that the given services and tasks lack, as a new leader does.
+    pub(crate) fn migrate(&mut self) {
+        self.write(crate::orchestrator::migration::changes(&self.tables, self.now));
+    }
+
     /// Updates the image of a service, as an update call does.
     pub(crate) fn update_image(&mut self, id: &str, image: &str) {
         self.update(id, &[&format!("image={image}")]);
@@ -160,7 +166,12 @@ impl World {
         let expected = service.spec_version;
         let mut next = service.clone();
         put_words(&mut next, words);
-        crate::control::service::replace_spec(&self.tables, &mut service, &next.spec, self.now);
+        service_versions::replace(
+            &self.tables,
+            &mut service,
+            NextVersion::Spec(&next.spec),
+            self.now,
+        );
         service.execute_again(self.now);
         let consent = crate::control::volume_consent::of_spec(&self.tables, &service);
         let update = Change::UpdateService { service: Box::new(service), expected };

@@ -66,6 +66,7 @@ impl World {
             ["volume", rest @ ..] => return self.volume_event(rest),
             ["tasks"] => return self.tasks(),
             ["addresses"] => return self.addresses(),
+            ["migrate"] => self.migrate(),
             ["wait", seconds] => self.wait(seconds.parse().unwrap()),
             ["clock", "back", seconds] => {
                 self.now.0 -= seconds.parse::<i64>().unwrap() * 1_000_000_000

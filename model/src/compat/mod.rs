@@ -28,6 +28,8 @@ mod reason;
 mod registry;
 mod service;
 mod task;
+mod versions;
 
 pub use labels::without_reserved;
 pub use reason::{fold_task_reason, unfold_task_reason};
+pub use versions::{apply_new_data, with_version_records};

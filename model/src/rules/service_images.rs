@@ -12,17 +12,14 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem;
 
 use super::task_history::deciding_of;
 use super::up_to_date::is_same_but_placement;
 use crate::service::image_name::{canonical, is_immutable};
 use crate::service::image_push::PushedContent;
-use crate::task::image_content::{
-    ContentIds, ImageContent, PushedTag, ReportedImage, ServiceImages,
-};
+use crate::task::image_content::{ContentIds, ImageContent, PushedTag, ReportedImage};
 use crate::task::slot_history::UsedImages;
-use crate::{Feature, NodeId, Service, Tables, Task, TaskSpec, TaskState, UpdateState};
+use crate::{NodeId, Service, Tables, Task, TaskSpec, TaskState};
 
 /// Most nodes whose reports are recorded for one version. Every task carries the record after a rollback.
 const REPORTING_NODES_MAX: usize = 100;
@@ -52,51 +49,33 @@ pub fn names_in_specs(tables: &Tables) -> BTreeSet<String> {
 
 /// Returns the content for a task that is created now.
 pub fn of_next_task(tables: &Tables, service: &Service) -> ImageContent {
-    let restored = restored(tables, service).filter(|content| !content.is_empty());
-    restored.unwrap_or_else(|| of_pushes(tables, &service.spec.task))
+    restored(service).unwrap_or_else(|| of_pushes(tables, &service.spec.task))
 }
 
 /// Returns the content that a rollback would start.
 pub fn of_previous_version(tables: &Tables, service: &Service) -> ImageContent {
     let Some(previous) = &service.previous_spec else { return ImageContent::default() };
-    previous_record(tables, service).unwrap_or_else(|| of_pushes(tables, &previous.task))
+    let recorded = &service.images.previous;
+    if recorded.is_empty() { of_pushes(tables, &previous.task) } else { recorded.clone() }
 }
 
-/// Records what the present version runs. Must precede `Service::keep_for_rollback` and the change of the spec.
+/// Records what the present version runs.
 pub(super) fn record(tables: &Tables, service: &mut Service) {
-    if !tables.managers_support(Feature::ImageRecords) {
-        // An older manager drops the record when it applies a changed secret, and all tables must be equal.
-        service.images = ServiceImages::default();
-        return;
-    }
-    let restored = restored(tables, service).filter(|content| !content.is_empty());
-    if let Some(content) = restored.or_else(|| observe_present(tables, service)) {
+    if let Some(content) = restored(service).or_else(|| observe_present(tables, service)) {
         service.images.current = content;
     }
 }
 
-/// Lets a new spec follow its tags, if it changes the containers. Must follow `Service::keep_for_rollback`.
-pub fn begin_version(tables: &Tables, service: &mut Service, next: &TaskSpec) {
+/// Lets a new spec follow its tags, if it changes the containers.
+pub(super) fn begin_version(tables: &Tables, service: &mut Service, next: &TaskSpec) {
     if is_same_but_placement(next, &service.spec.task) {
         return;
     }
     service.images.current = ImageContent::default();
-    let can_record = tables.managers_support(Feature::ImageRecords);
     let is_forced = next.force_update > service.spec.task.force_update;
     let lookalikes = tables.tasks.of(&service.id).filter(|task| is_evidence(task, next));
     service.images.outdated_until =
-        if can_record && is_forced { lookalikes.map(Task::logical_time).max() } else { None };
-}
-
-/// Swaps the content of the two versions. Must follow [`record`], and precede the swap of their specs.
-pub(super) fn roll_back(tables: &Tables, service: &mut Service) {
-    if tables.managers_support(Feature::ImageRecords) {
-        // Without a record, the version follows its tags.
-        let content = previous_record(tables, service).unwrap_or_default();
-        let restored = ImageContent { is_restored: true, ..content };
-        service.images.outdated_until = None;
-        service.images.previous = mem::replace(&mut service.images.current, restored);
-    }
+        if is_forced { lookalikes.map(Task::logical_time).max() } else { None };
 }
 
 /// True if a task shows what a spec has run.
@@ -155,31 +134,10 @@ fn of_pushes(tables: &Tables, spec: &TaskSpec) -> ImageContent {
     ImageContent { pushed, ..ImageContent::default() }
 }
 
-/// Returns what the previous version has run, if that is known.
-fn previous_record(tables: &Tables, service: &Service) -> Option<ImageContent> {
-    let previous = service.previous_spec.as_ref()?;
-    if !service.images.previous.is_empty() {
-        return Some(service.images.previous.clone());
-    }
-    // Version 0.3 has recorded nothing.
-    observe_listed(tables, service, &previous.task)
-}
-
-/// Returns the content to which the service has been rolled back.
-fn restored(tables: &Tables, service: &Service) -> Option<ImageContent> {
-    if service.images.current.is_restored {
-        return Some(service.images.current.clone());
-    }
-    // Only the status shows a rollback that a manager of version 0.3 has taken part in.
-    match service.update_status.as_ref()?.state {
-        UpdateState::Updating | UpdateState::Paused | UpdateState::Completed => None,
-        UpdateState::RollbackStarted
-        | UpdateState::RollbackPaused
-        | UpdateState::RollbackCompleted => Some(ImageContent {
-            is_restored: true,
-            ..observe_listed(tables, service, &service.spec.task)?
-        }),
-    }
+/// Returns the content to which the service has been rolled back, if that is known.
+fn restored(service: &Service) -> Option<ImageContent> {
+    let content = &service.images.current;
+    (content.is_restored && !content.is_empty()).then(|| content.clone())
 }
 
 /// Returns what a task and its predecessors have run, for the record of its successor.
@@ -193,7 +151,7 @@ pub fn used_in_slot(task: &Task) -> Option<UsedImages> {
     Some(used)
 }
 
-fn used_by(task: &Task) -> Option<UsedImages> {
+pub(crate) fn used_by(task: &Task) -> Option<UsedImages> {
     let report = task.node_id.clone().zip(reported_digest(task).cloned());
     shows_image(task).then(|| UsedImages {
         pushed: task.slot_facts.images.pushed.clone(),
@@ -203,21 +161,11 @@ fn used_by(task: &Task) -> Option<UsedImages> {
 
 /// Returns what the tasks of the present spec run, or have run last.
 fn observe_present(tables: &Tables, service: &Service) -> Option<ImageContent> {
-    let spec = &service.spec.task;
-    if !tables.managers_support(Feature::ServedVersions) {
-        // Every manager computes this when it applies a changed secret, and all must get the same result.
-        return observe_listed(tables, service, spec);
-    }
-    observe(tables, spec, deciding_of(tables, service), used_in_slot)
-}
-
-/// Returns what the listed tasks of a spec show by themselves, as versions before 0.5 do.
-fn observe_listed(tables: &Tables, service: &Service, spec: &TaskSpec) -> Option<ImageContent> {
-    observe(tables, spec, tables.tasks.of(&service.id).collect(), used_by)
+    observe(tables, &service.spec.task, deciding_of(tables, service), used_in_slot)
 }
 
 /// Returns what those of the tasks that have the spec run. If none runs, `past_of` gives the evidence of each.
-fn observe(
+pub(crate) fn observe(
     tables: &Tables,
     spec: &TaskSpec,
     mut tasks: Vec<&Task>,

@@ -1,27 +1,26 @@
-//! Pure: whether a version of a service has served, and which version a rollback returns to.
+//! Pure: replaces the version of a service, and decides which version a rollback returns to.
 //!
 //! A version has served once one of its tasks has run for the monitor period. For the start order it is enough that a
 //! task has run at all, because its migration was complete then. Tasks show both, and pass them on to their successors.
-//! The write that replaces the version records them in `Service::served`.
+//! [`replace`] records them in `Service::served`.
 
+use std::mem;
 use std::time::Duration;
 
 use super::service_images;
 use super::task_history::deciding_of;
-use super::up_to_date::is_up_to_date;
+use super::up_to_date::{is_up_to_date, runs_the_same};
 use crate::labels::compose;
-use crate::service::served::{Served, ServedVersions};
+use crate::service::served::Served;
 use crate::{
-    Document, Feature, Service, ServiceSpec, Tables, Task, TaskState, Timestamp, UpdateConfig,
+    Document, FileObjectId, Service, ServiceSpec, Tables, Task, TaskState, Timestamp, UpdateConfig,
     UpdateState,
 };
 
 /// Returns the time from which tasks of the present version have run.
 pub fn ran_since(tables: &Tables, service: &Service) -> Option<Timestamp> {
-    match service.served.current {
-        Served::Since(since) | Served::Ran(since) => return Some(since),
-        Served::Unrecorded if service.is_rolled_back() => return Some(Timestamp::UNSET),
-        Served::Unrecorded | Served::Never | Served::Failed => {}
+    if let Served::Since(since) | Served::Ran(since) = service.served.current {
+        return Some(since);
     }
     let starts = tasks_of_version(tables, service).filter_map(|task| {
         let recorded = task.slot_facts.history.as_ref().and_then(|history| history.ran_since);
@@ -32,11 +31,8 @@ pub fn ran_since(tables: &Tables, service: &Service) -> Option<Timestamp> {
 
 /// True if the present version has served.
 pub fn has_served(tables: &Tables, service: &Service, now: Timestamp) -> bool {
-    match service.served.current {
-        Served::Since(_) => return true,
-        // An older manager has replaced this version without a record. Usually, a rollback's target has served.
-        Served::Unrecorded if service.is_rolled_back() => return true,
-        Served::Unrecorded | Served::Never | Served::Ran(_) | Served::Failed => {}
+    if let Served::Since(_) = service.served.current {
+        return true;
     }
     let monitor = monitor(service);
     tasks_of_version(tables, service).any(|task| {
@@ -45,31 +41,36 @@ pub fn has_served(tables: &Tables, service: &Service, now: Timestamp) -> bool {
     })
 }
 
-/// Keeps the present version for a rollback, unless it has failed before it served and the previous one has run.
-/// Must precede the change of the spec or its data.
-pub fn keep_for_rollback(tables: &Tables, service: &mut Service, now: Timestamp) {
-    record(tables, service, now);
-    let is_skipped =
-        matches!(service.served.current, Served::Never | Served::Ran(_) | Served::Failed)
-            && has_failed(tables, service, now)
-            && previous_that_ran(tables, service, now).is_some();
-    if is_skipped {
-        service.served.current = Served::Failed;
-        service.is_spec_repeated = false;
-    } else {
-        service.keep_for_rollback();
-    }
+/// The version that replaces the present one.
+#[derive(Clone, Copy, Debug)]
+pub enum NextVersion<'a> {
+    /// Another spec, or the same spec with the newest data.
+    Spec(&'a ServiceSpec),
+    /// The same spec with this revision of a secret or config.
+    Data(&'a FileObjectId, u64),
+    /// The version that was kept for a rollback. A service without one returns to its present version.
+    Previous,
 }
 
-/// Records what the present version has run, and whether it has served. Must precede every change of the spec.
-pub fn record(tables: &Tables, service: &mut Service, now: Timestamp) {
+/// Replaces the present version of a service, and clears its update status. Every change of a spec or its data goes
+/// through this function.
+pub fn replace(tables: &Tables, service: &mut Service, next: NextVersion<'_>, now: Timestamp) {
+    // The records come first: only the unchanged service tells which tasks belong to the present version.
     service_images::record(tables, service);
-    if !tables.managers_support(Feature::ServedVersions) {
-        // An older manager drops these records when it applies a changed secret, and all tables must be equal.
-        service.served = ServedVersions::default();
-        service.constraints_before_move.clear();
-        return;
+    record_served(tables, service, now);
+    match next {
+        NextVersion::Spec(spec) => take_spec(tables, service, spec, now),
+        NextVersion::Data(object, revision) => {
+            keep_unless_failed(tables, service, now);
+            service.served.take_new_data();
+            service.revisions.current.insert(object.clone(), revision);
+        }
+        NextVersion::Previous => swap_versions(service),
     }
+    service.update_status = None;
+}
+
+fn record_served(tables: &Tables, service: &mut Service, now: Timestamp) {
     // A job never serves.
     if service.spec.mode.is_job() {
         return;
@@ -87,18 +88,71 @@ pub fn record(tables: &Tables, service: &mut Service, now: Timestamp) {
     };
 }
 
-/// Returns the service with its two versions swapped, and without an update status.
+fn take_spec(tables: &Tables, service: &mut Service, next: &ServiceSpec, now: Timestamp) {
+    let is_same_version = *next == service.spec || differs_only_by_bookkeeping(&service.spec, next);
+    // Scaling a service that was rolled back must not bring the bad data back.
+    let takes_newest_data = is_same_version || next.task != service.spec.task;
+    let gets_other_data = takes_newest_data && !has_newest_data(tables, service);
+    let is_repeated = is_same_version && !gets_other_data;
+    if !is_repeated {
+        keep_unless_failed(tables, service, now);
+    }
+    // From here on, the records describe the next version.
+    service_images::begin_version(tables, service, &next.task);
+    if !runs_the_same(&service.spec, next) {
+        service.served.current = Served::Unrecorded;
+    } else if gets_other_data {
+        service.served.take_new_data();
+    }
+    if takes_newest_data {
+        // Empty: the write itself fills in the newest revisions.
+        service.revisions.current.clear();
+    }
+    service.spec = next.clone();
+    service.is_spec_repeated = is_repeated;
+}
+
+/// Keeps the present version for a rollback, unless it has failed before it served and the previous one has run.
+fn keep_unless_failed(tables: &Tables, service: &mut Service, now: Timestamp) {
+    let is_skipped =
+        matches!(service.served.current, Served::Never | Served::Ran(_) | Served::Failed)
+            && has_failed(tables, service, now)
+            && previous_that_ran(tables, service, now).is_some();
+    if is_skipped {
+        service.served.current = Served::Failed;
+        service.is_spec_repeated = false;
+    } else {
+        service.keep_for_rollback();
+    }
+}
+
+fn swap_versions(service: &mut Service) {
+    if service.previous_spec.is_none() {
+        service.keep_for_rollback();
+    }
+    if let Some(previous) = &mut service.previous_spec {
+        mem::swap(&mut service.spec, previous);
+    }
+    service.is_spec_repeated = false;
+    service.registry = mem::take(&mut service.registry).rolled_back();
+    service.revisions = mem::take(&mut service.revisions).rolled_back();
+    service.images = mem::take(&mut service.images).rolled_back();
+    service.served = service.served.rolled_back();
+}
+
+/// False if the service was rolled back to older data.
+pub fn has_newest_data(tables: &Tables, service: &Service) -> bool {
+    service.revisions.current.iter().all(|(id, used)| {
+        let newest = tables.file_objects.get(id).and_then(|object| object.newest());
+        newest.is_none_or(|(number, _)| number == *used)
+    })
+}
+
+/// Returns the service as a rollback would leave it, if it has a previous version.
 pub fn rolled_back(tables: &Tables, service: &Service, now: Timestamp) -> Option<Service> {
-    let previous = service.previous_spec.clone()?;
+    service.previous_spec.as_ref()?;
     let mut back = service.clone();
-    record(tables, &mut back, now);
-    service_images::roll_back(tables, &mut back);
-    back.previous_spec = Some(std::mem::replace(&mut back.spec, previous));
-    back.is_spec_repeated = false;
-    back.registry = back.registry.rolled_back();
-    back.revisions = back.revisions.rolled_back();
-    back.served = back.served.rolled_back();
-    back.update_status = None;
+    replace(tables, &mut back, NextVersion::Previous, now);
     Some(back)
 }
 
@@ -108,7 +162,7 @@ pub fn previous_that_ran(tables: &Tables, service: &Service, now: Timestamp) -> 
 }
 
 /// True if `next` is the spec of a Compose service, and differs from `present` only by the bookkeeping of deploys.
-pub fn differs_only_by_bookkeeping(present: &ServiceSpec, next: &ServiceSpec) -> bool {
+fn differs_only_by_bookkeeping(present: &ServiceSpec, next: &ServiceSpec) -> bool {
     next.labels.keys().any(|name| name.starts_with(compose::PREFIX))
         && without_bookkeeping(present) == without_bookkeeping(next)
 }

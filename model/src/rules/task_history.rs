@@ -25,8 +25,7 @@ pub fn is_over(task: &Task) -> bool {
 
 /// Returns the tasks that decisions may read, without those of removed slots.
 ///
-/// If a slot's newest task has no record because an older leader has created it, its predecessors stand in for the
-/// record, as far as they are still listed.
+/// Until a slot's newest task has a record of its predecessors, they count, too. The migration derives the record from them.
 pub fn deciding<'t>(service: &Service, tasks: impl IntoIterator<Item = &'t Task>) -> Vec<&'t Task> {
     let mut tasks = Vec::from_iter(tasks);
     tasks.retain(|task| task.desired_state != DesiredState::Remove);

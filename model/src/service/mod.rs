@@ -164,7 +164,7 @@ impl Service {
     /// spec differs from the kept spec only by newer data, and no update has brought these data to
     /// the tasks yet, the kept spec stays. `docker stack deploy` sends changed configs one by one,
     /// and then the services.
-    pub fn keep_for_rollback(&mut self) {
+    pub(crate) fn keep_for_rollback(&mut self) {
         if self.has_untried_data() {
             return;
         }

@@ -9,7 +9,7 @@ use crate::clock::Timestamp;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Served {
-    /// No write has replaced the version yet, or an older manager has done so.
+    /// No write has replaced the version yet.
     #[default]
     Unrecorded,
     Never,
@@ -34,14 +34,14 @@ pub struct ServedVersions {
 
 impl ServedVersions {
     /// Begins the record of a version that differs from the present one only by the data of secrets and configs.
-    pub fn take_new_data(&mut self) {
+    pub(crate) fn take_new_data(&mut self) {
         if self.current != Served::Failed {
             self.current = Served::Unrecorded;
         }
     }
 
     #[must_use]
-    pub fn rolled_back(self) -> Self {
+    pub(crate) fn rolled_back(self) -> Self {
         Self { current: self.previous, previous: self.current, ..self }
     }
 }

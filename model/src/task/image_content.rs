@@ -52,6 +52,15 @@ pub struct ServiceImages {
     pub outdated_until: Option<Timestamp>,
 }
 
+impl ServiceImages {
+    /// Returns the content after a rollback. A version without a record follows its tags.
+    #[must_use]
+    pub(crate) fn rolled_back(self) -> Self {
+        let current = ImageContent { is_restored: true, ..self.previous };
+        Self { current, previous: self.current, outdated_until: None }
+    }
+}
+
 impl ImageContent {
     pub fn is_empty(&self) -> bool {
         self.pushed.is_empty() && self.reported.is_empty()

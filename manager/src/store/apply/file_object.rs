@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use swarmnet_model::rules::service_versions;
-use swarmnet_model::{FileData, FileObject, FileObjectId, Service, Version};
+use swarmnet_model::{FileData, FileObject, FileObjectId, Service, Version, compat};
 
 use super::{TableWriter, VersionedObject, conflict, exists, in_use, missing};
 use crate::store::Refused;
@@ -71,11 +70,8 @@ impl TableWriter<'_> {
         let users: Vec<_> = self.tables.services.values().filter(uses).cloned().collect();
         for service in users {
             let mut changed = Service::clone(&service);
-            service_versions::keep_for_rollback(self.tables, &mut changed, self.now);
-            changed.served.take_new_data();
-            changed.revisions.current.insert(id.clone(), number);
+            compat::apply_new_data(self.tables, &mut changed, (id, number), self.now);
             changed.spec_version = self.version;
-            changed.update_status = None;
             self.put_service(changed);
         }
     }

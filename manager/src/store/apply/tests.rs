@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ipnetwork::Ipv4Network;
 use swarmnet_model::{
-    Attachment, Cluster, ClusterId, DesiredState, EndpointSpec, JoinTokens, Network, NetworkId,
-    NetworkSpec, Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, SecretText, Service,
-    ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec, Subnet, Tables, Task, TaskId, TaskSpec,
-    TaskState, TaskStatus, Timestamp, Version, Vni, testing,
+    Attachment, Cluster, ClusterId, DesiredState, JoinTokens, Network, NetworkId, NetworkSpec,
+    Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, SecretText, Service, ServiceEndpoint,
+    ServiceId, ServiceMode, Subnet, Tables, Task, TaskId, TaskSpec, TaskState, TaskStatus,
+    Timestamp, Version, Vni, testing,
 };
 use swarmnet_model::{node::ManagerMember, task::NetworkAttachmentSpec};
 use swarmnet_proto::document;
