@@ -4,6 +4,7 @@
 # PROFILE: cargo's; `dist` is what users get, `release` is faster to build
 # ARCH=arm64: the package for another processor than this machine's. Rust needs the target's library:
 # rustup target add aarch64-unknown-linux-gnu
+# AS_FOR_TESTS=1: with the features that the tests turn on in the libraries, so that their build is used again
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -22,10 +23,14 @@ case ${ARCH:-$own} in
     *) echo "no package is made here for $ARCH" >&2; exit 1 ;;
 esac
 
-command -v cargo-deb >/dev/null || cargo install cargo-deb --locked --version 3.8.0
+# This tool runs for seconds, so its full optimization would not pay.
+command -v cargo-deb >/dev/null ||
+    CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_LTO=off cargo install cargo-deb --locked --version 3.8.0
 SWARMNET_VERSION=${SWARMNET_VERSION:-$(packaging/version.sh)}
 export SWARMNET_VERSION
-cargo build --locked --profile "$profile" --package swarmnet "${target[@]}"
+program=(--package swarmnet)
+[ -z "${AS_FOR_TESTS:-}" ] || program=(--bin swarmnet)
+cargo build --locked --profile "$profile" "${program[@]}" "${target[@]}"
 
 rm -rf $generated
 mkdir -p $generated/man

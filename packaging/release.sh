@@ -74,7 +74,7 @@ write_sbom() { # architecture
 
 announce_glibc
 echo "The first build takes about 15 minutes on two cores, for each processor."
-command -v cargo-cyclonedx >/dev/null || cargo install cargo-cyclonedx --locked --version 0.5.10
+command -v cargo-cyclonedx >/dev/null || cargo install --debug cargo-cyclonedx --locked --version 0.5.10
 rm -rf "$work"
 mkdir -p "$files"
 for arch in ${ARCH:-$(architectures | uniq)}; do
