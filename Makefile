@@ -8,7 +8,7 @@ MAKEFLAGS += --no-print-directory
 export CARGO ?= cargo
 INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
-KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,UPDATE_EXPECT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
+KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,PROGRAM,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,UPDATE_EXPECT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
 KEPT := $(KEPT),SWARMNET_LAB_ATTACH_MODE,SWARMNET_LAB_AWKWARD,SWARMNET_LAB_DIRECT,SWARMNET_LAB_MIXED,SWARMNET_LAB_IMAGE_STORE
 KEPT := $(KEPT),RUST_TEST_THREADS,SWARMNET_TEST_OBJECT,SWARMNET_MODEL_FRAMES,DEBIAN_MIRROR,DEBIAN_KEYRING
 export SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
@@ -22,10 +22,12 @@ endif
 LINTING_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
 demo test test-full test-matrix unit packets case reference lint check: export RUSTC_WORKSPACE_WRAPPER := $(LINTING_COMPILER)
 # All features: the lab's static server is behind one.
-TEST := $(CARGO) test --release --workspace --all-features
+TEST := $(CARGO) test --release --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-features
+# The features of the browser's libraries would make cargo build the product again.
+BENCH := $(CARGO) bench --workspace --exclude swarmnet-browser --all-features --bench figures
 
-.PHONY: help deps test-deps programs build demo test test-full test-matrix unit packets case kernels package test-vm bench soak \
+.PHONY: help deps test-deps programs build demo test test-full test-matrix unit packets case kernels package test-vm bench compare soak \
 	release release-notes test-release test-package test-reboots compile check-dependencies \
 	test-mesh test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
 
@@ -41,7 +43,7 @@ test-deps:
 	@$(INSTALL) build lint lab test kernels
 
 programs:
-	$(CARGO) build --profile $(PROFILE) --workspace
+	$(CARGO) build --profile $(PROFILE)
 	@# The server of the test images runs in a container without libraries.
 	$(CARGO) rustc --profile $(PROFILE) -p swarmnet-lab --bin whoami --features whoami -- \
 		-C target-feature=+crt-static
@@ -56,25 +58,26 @@ demo: ## a cluster of three hosts on this machine, step by step (KEEP=1 leaves i
 	@CARGO_TERM_QUIET=$$([ -t 2 ] && echo false || echo true) $(MAKE) --silent programs PROFILE=dev
 	@$(SUDO) tests/demo.sh target/debug/swarmnet-lab
 
-test: ## the gate: lints, unit and packet tests, cluster cases for every subject
+test: ## the gate: lints, unit and packet tests, a cluster case for every subject
 	@tests/check-machine.sh build test
 	@tests/run.sh gate
 
-test-full test-matrix: export PROFILE ?= release
+test-full test-matrix test-release: export PROFILE ?= release
 
-test-full: ## all unit tests, and all cluster cases on the newest engine (AREA=raft runs a part; RESUME=1 continues)
+test-full: ## all unit tests, and all cluster cases on the newest engine (AREA=raft runs a part)
 	@tests/check-machine.sh build test lab history
 	@$(INSTALL) build lint lab test
 	@tests/run.sh full $(AREA)
 
-test-matrix: ## the same tests with other kernels, compilers, engines, releases and hosts (AREA=kernels, AREA=awkward, AREA=direct, AREA=classic-store; RESUME=1 continues)
+test-matrix: ## the same tests with other kernels, compilers, engines, releases and hosts (AREA=kernels, AREA=harsh)
 	@tests/check-machine.sh build test lab history
 	@$(INSTALL) build lab test kernels emulated-lab
 	@tests/run.sh matrix $(AREA)
 
-test-release: ## all that a release must pass: setup, release files, package, reboots, fuzzing, matrix, full tier (RESUME=1 continues)
-	@PROFILE=release tests/check-machine.sh build test lab history
-	@tests/release.sh
+test-release: ## all that a release must pass: full tier, matrix, fuzzing, packages (RESULTS=DIRECTORY keeps what has passed)
+	@tests/check-machine.sh build test lab history
+	@$(INSTALL) build lint lab test kernels emulated-lab
+	@tests/run.sh release
 
 in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)
 	@tests/container.sh $(or $(DO),demo)
@@ -137,11 +140,15 @@ test-setup: deps ## swarmnet setup and install.sh on three hosts with systemd an
 	@vagrant/two-releases.sh $(or $(PROFILE),dist)
 	@$(SUDO) vagrant/test.sh containers setup
 
-bench: build ## our path and its peer in one run, interleaved (writes docs/reference/performance.md; TABLES="idle dns")
+bench: build ## measure against Docker Swarm, and rewrite docs/reference/performance.md (TABLES="idle dns")
 	@$(INSTALL) bench kernels emulated-lab
-	@tests/build-previous.sh release
 	$(CARGO) build --profile dist --package swarmnet
-	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench --workspace --all-features --bench figures -- $(TABLES)
+	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(BENCH) -- $(TABLES)
+
+compare: build ## measure against the last release, in turns (TABLES=dns-versions; PROGRAM=FILE and PREVIOUS=FILE choose the programs)
+	@$(INSTALL) bench
+	@[ -n "$(PREVIOUS)" ] || tests/build-previous.sh release
+	$(BENCH) -- $(or $(TABLES),versions)
 
 soak: ## both simulations of the control plane for hours, with seeds that `make test-full` does not try (HOURS=8)
 	@$(INSTALL) build
@@ -153,13 +160,15 @@ fuzz: ## every fuzz target for five minutes (T=dns runs some; FUZZ_SECONDS=60)
 	@tests/fuzz/run.sh $(or $(FUZZ_SECONDS),300) $(T)
 
 screenshot: build ## the picture of the web UI in README.md, from a lab with a stack
-	@$(INSTALL) screenshot
+	@$(INSTALL) browser screenshot
+	$(CARGO) build --release --workspace --bin swarmnet-browser
 	$(TEST) --test cluster -- screenshot
 
 reference: ## write docs/reference from the code, and the figures of docs/reference/performance.md from their data
 	@UPDATE_EXPECT=1 tests/run.sh unit "" the_reference_has
 
-lint:
+lint: ## formatting and lints of all code, with the benchmarks and the browser tests
+	@$(INSTALL) build
 	@tests/run.sh lint
 
 check: ## what needs no root: formatting, lints, unit tests; changes no source

@@ -1,28 +1,29 @@
 #!/usr/bin/env bash
-# Builds an earlier release of swarmnet, once.
-# usage: tests/build-previous.sh [NAME | release]
-#        NAME of tests/releases.sh, by default last: target/version-NAME/swarmnet, without optimization
-#        release: the last release with optimization, target/previous-release/swarmnet, the peer of `make bench`
+# Builds the last release of swarmnet, once.
+# usage: tests/build-previous.sh            target/previous-debug/swarmnet, without optimization, for the cluster cases
+#        tests/build-previous.sh release    target/previous-release/swarmnet, the peer of `make compare`
+#        tests/build-previous.sh commit     only prints its commit
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. tests/releases.sh
 
-name=${1:-last}
-if [ "$name" = release ]; then
-    COMMIT=${RELEASES[last]}
-    folder=$PWD/target/previous-release
-    profile=release
-else
-    COMMIT=${RELEASES[$name]:?tests/releases.sh has no such release}
-    folder=$PWD/target/version-$name
-    # The profile of the current test run has the dependencies already.
-    profile=${PROFILE:-dev}
-    [ "$profile" = dev ] || export RUSTC_WRAPPER=$PWD/tests/quick-rustc.sh UNOPTIMIZED=all
-fi
+VERSION=0.5
+COMMIT=4d0fd64775925bcfaceea65805836152afa8cb63
+
+case ${1:-debug} in
+    commit) echo $COMMIT; exit ;;
+    release) profile=release ;;
+    debug)
+        # The profile of the current test run has the dependencies already.
+        profile=${PROFILE:-dev}
+        [ "$profile" = dev ] || export RUSTC_WRAPPER=$PWD/tests/quick-rustc.sh UNOPTIMIZED=all
+        ;;
+    *) echo "usage: $0 [release | commit]" >&2; exit 2 ;;
+esac
+folder=$PWD/target/previous-${1:-debug}
 built=target/${profile/dev/debug}
 [ "$(cat "$folder/commit" 2>/dev/null)" != "$COMMIT" ] || exit 0
 git cat-file -e "$COMMIT" || {
-    echo "this copy lacks the commit $COMMIT: git fetch --unshallow" >&2
+    echo "this copy lacks version $VERSION, the commit $COMMIT: git fetch --unshallow" >&2
     exit 1
 }
 rm -rf "$folder"

@@ -2,7 +2,7 @@
 # Names what this machine lacks for a make target, each with its remedy. It installs and compiles nothing.
 # usage: tests/check-machine.sh PART…
 #        build: Rust, disk and memory; test: linters and apt; lab: root's rights, and features of the kernel;
-#        history: the commits of the earlier releases
+#        history: the commit of the last release
 # shellcheck disable=SC2317,SC2329 # functions are called by their names
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -56,12 +56,9 @@ check_test() {
 
 check_history() {
     local commit
-    . tests/releases.sh
-    for commit in "${RELEASES[@]}"; do
-        ! git cat-file -e "$commit" 2>/dev/null || continue
+    commit=$(tests/build-previous.sh commit)
+    git cat-file -e "$commit" 2>/dev/null ||
         lacks "the upgrade cases need the commit ${commit:0:8}" "use a git clone, and run git fetch --unshallow"
-        return
-    done
 }
 
 # True unless the kernel's configuration is readable and lacks the option.

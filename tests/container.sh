@@ -24,8 +24,13 @@ if [ -z "${UNPRIVILEGED:-}" ] && [ "$*" != release ]; then
     options+=(--privileged --cgroupns host --volume /sys/fs/cgroup:/sys/fs/cgroup)
     [ ! -d /lib/modules ] || options+=(--volume /lib/modules:/lib/modules:ro)
 fi
+if [ -n "${RESULTS:-}" ]; then
+    mkdir -p "$RESULTS"
+    RESULTS=$(realpath "$RESULTS")
+    options+=(--volume "$RESULTS:$RESULTS" --env RESULTS)
+fi
 # shellcheck disable=SC2016 # for the shell of the container
-exec docker run "${options[@]}" ${NETWORK:+--network "$NETWORK"} --env STRICT --env RESUME --env DEBIAN_MIRROR \
+exec docker run "${options[@]}" ${NETWORK:+--network "$NETWORK"} --env STRICT --env DEBIAN_MIRROR \
     --volume "$PWD:$PWD" --workdir "$PWD" --volume "$folder:$PWD/target" \
     --volume "$PWD/target/release-files:$PWD/target/release-files" \
     --volume "$PWD/target/container/cargo:/root/.cargo" --env CARGO_HOME=/root/.cargo \

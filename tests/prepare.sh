@@ -4,7 +4,7 @@
 INSTALL=tests/lab/install-packages.sh
 
 # Other features or packages would build all dependencies again. The lab's static server is behind a feature.
-cargo_test() { "$CARGO" test --profile "$PROFILE" --workspace --all-features "$@"; }
+cargo_test() { "$CARGO" test --profile "$PROFILE" --all-features "$@"; }
 
 # shellcheck disable=SC2086 # a command with options, from the Makefile
 as_root() { ${SUDO:-} "$@"; }
@@ -19,8 +19,11 @@ cluster() { (cd tests && as_root env GOGC=400 "$(cases_program)" "$@"); }
 check_sources() {
     must "formatting" "$CARGO" fmt --all --check
     if $INSTALL lint; then must "lints of scripts" lint_scripts; else leave_out "linters are missing" "lints of scripts"; fi
-    must "tidy" quick_build cargo_test --test tidy
+    # The tests of these scripts take longer, and run with the unit tests.
+    must "tidy" tidy -- --skip=runs::
 }
+
+tidy() { quick_build cargo_test --test tidy "$@"; }
 
 fetch_tools() { # names for fetch-tool.sh
     local tool
@@ -40,7 +43,7 @@ fetch_kernels() { # suites
 }
 
 fetch_for_lab() { # options of `swarmnet-lab fetch`
-    run_stage "download of engines and images" as_root "target/${PROFILE/dev/debug}/swarmnet-lab" fetch "$@"
+    as_root "target/${PROFILE/dev/debug}/swarmnet-lab" fetch "$@"
 }
 
 # Runs a cargo command, and leaves most of its test programs unoptimized.
@@ -56,23 +59,32 @@ build_cases() {
         sed -n 's,.*"executable":"\([^"]*/cluster-[^"/]*\)".*,\1,p' >"$TEST_REPORT/cases-program"
 }
 
-build_tests() { # options of cargo that choose test programs
-    run_stage "build of the tests" quick_build cargo_test --no-run "$@"
-}
+build_tests() { quick_build cargo_test --no-run "$@"; } # options of cargo that choose test programs
 
 build_and_lint() {
     export RUSTC_WORKSPACE_WRAPPER=clippy-driver
-    without_warnings "$CARGO" build --profile "$PROFILE" --workspace &&
+    without_warnings "$CARGO" build --profile "$PROFILE" &&
         lint_bpf &&
-        without_warnings cargo_test --no-run --tests --benches &&
+        without_warnings cargo_test --no-run --tests &&
         without_warnings cargo_test --no-run --test cluster
 }
 
-build_releases() { # options that choose cluster cases
-    local releases release
-    releases=$(cluster --list-releases "$@")
-    for release in $releases; do
-        [ "$release" != last ] || [ -z "${PREVIOUS:-}" ] || continue
-        run_stage "build of version $release" tests/build-previous.sh "$release"
-    done
+# In one command, the features of the browser's libraries would make cargo build the product again.
+lint_bench_and_browser() {
+    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
+    without_warnings "$CARGO" build --profile "$PROFILE" --workspace --exclude swarmnet-browser --all-features --bench figures &&
+        without_warnings "$CARGO" build --profile "$PROFILE" --workspace --bin swarmnet-browser
+}
+
+build_browser() {
+    $INSTALL browser
+    must "build of the browser tests" "$CARGO" build --profile "$PROFILE" --workspace --bin swarmnet-browser
+}
+
+build_last_release() { [ -n "${PREVIOUS:-}" ] || must "build of the last release" tests/build-previous.sh; }
+
+build_needs() { # options that choose cluster cases
+    local needs need
+    needs=$(cluster --list-needs "$@")
+    for need in $needs; do once "build_${need//-/_}"; done
 }

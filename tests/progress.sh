@@ -48,7 +48,11 @@ run_steps() {
         print_progress "$index" 0
         repeat_progress "$index" &
         printer=$!
+        # A step may end the run, and the printer would keep the output open.
+        # shellcheck disable=SC2064
+        trap "kill $printer 2>/dev/null || true" EXIT
         eval "${step_commands[index]}"
         kill "$printer"
     done
+    trap - EXIT
 }

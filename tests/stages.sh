@@ -1,63 +1,24 @@
 # shellcheck shell=bash
-# Stages of a test run and their report, for tests/run.sh and tests/release.sh.
-
-# Prints what the results of a run depend on: the commit, uncommitted changes, and settings.
-describe_sources() {
-    git rev-parse HEAD || return 1
-    git diff --binary HEAD | sha256sum
-    git ls-files -z --others --exclude-standard | xargs -0 --no-run-if-empty sha256sum --
-    env | grep -E '^(PROFILE|PREVIOUS|CLANG|SEED|SEEDS_PERCENT|SWARMNET_[A-Z_]+)=' | sort || true
-}
+# Stages of a test run and their report, for tests/run.sh.
 
 refuse() { echo "$1" >&2; exit 2; }
 
-new_report() { # name of the run
-    TEST_REPORT=$PWD/target/test-report/$(date +%Y%m%d-%H%M%S)-$1${LAB_SUFFIX:+-$LAB_SUFFIX}
-    mkdir -p "$TEST_REPORT"
+begin_report() { # name of the run
+    RESULTS=$(realpath --canonicalize-missing "${RESULTS:-target/test-report}")
+    export TEST_REPORT
+    mkdir -p target "$RESULTS"
+    # Machines that share the directory may begin in the same second.
+    TEST_REPORT=$(mktemp --directory "$RESULTS/$(date +%Y%m%d-%H%M%S)-$1${LAB_SUFFIX:+-$LAB_SUFFIX}-XXX")
+    chmod a+rx "$TEST_REPORT"
     # Cargo tags only a folder that it has made itself. The lab finds its cache by this tag.
     [ -e target/CACHEDIR.TAG ] || echo 'Signature: 8a477f597d28d172789f06886806bc55' >target/CACHEDIR.TAG
-    truncate --size=0 "$TEST_REPORT"/{stages.tsv,cases.tsv,repeated.txt}
-    # A copy without git can run tests, but cannot resume them.
-    describe_sources >"$TEST_REPORT/sources.txt" 2>/dev/null || rm "$TEST_REPORT/sources.txt"
+    touch "$TEST_REPORT"/{stages,cases,pages}.tsv
+    ln -sfn "${TEST_REPORT##*/}" "$RESULTS/latest"
 }
-
-last_report() { # name of the run
-    local reports=("$PWD"/target/test-report/????????-??????-"$1${LAB_SUFFIX:+-$LAB_SUFFIX}")
-    echo "${reports[-1]}"
-}
-
-resume_report() { # name of the run
-    TEST_REPORT=$(last_report "$1")
-    [ -e "$TEST_REPORT/sources.txt" ] || refuse "RESUME=1: there is no run to continue. Start without RESUME."
-    [ "$(describe_sources)" = "$(cat "$TEST_REPORT/sources.txt")" ] ||
-        refuse "RESUME=1: the commit, its uncommitted changes or the settings differ from the last run. Start without RESUME."
-    echo "Continuing the run in $TEST_REPORT"
-    # An interruption makes tests fail, so failed tests run again. The summary lists them.
-    awk -F '\t' '$2 == "FAILED" { print $NF }' "$TEST_REPORT"/{stages,cases}.tsv >>"$TEST_REPORT/repeated.txt"
-    sed -i '/\tok\t/!d' "$TEST_REPORT/stages.tsv"
-}
-
-begin_report() { # name of the run
-    export TEST_REPORT
-    if is_resumed; then resume_report "$1"; else new_report "$1"; fi
-    link_latest_report
-}
-
-link_latest_report() { ln -sfn "$(basename "$TEST_REPORT")" target/test-report/latest; }
-
-is_resumed() { [ "${RESUME:-0}" != 0 ]; }
 
 log_of() { echo "$TEST_REPORT/${1// /-}.log"; }
 
 has_failed() { grep -q FAILED "$TEST_REPORT/stages.tsv"; }
-
-has_passed() { # name of a stage
-    cut -f2- "$TEST_REPORT/stages.tsv" | grep -Fx "ok"$'\t'"$1" >/dev/null
-}
-
-stage() { # name, command: the run continues if the command fails
-    if has_passed "$1"; then printf '\n== %s: passed before the run was resumed\n' "$1"; else run_stage "$@"; fi
-}
 
 run_stage() { # name, command
     local name=$1 began=$SECONDS result=ok
@@ -66,7 +27,12 @@ run_stage() { # name, command
     # After Ctrl-C, the cases still print while they remove their labs.
     "$@" </dev/null 2>&1 | tee --ignore-interrupts "$(log_of "$name")" || result=FAILED
     printf '%d\t%s\t%s\n' $((SECONDS - began)) $result "$name" >>"$TEST_REPORT/stages.tsv"
+    [ $result = ok ]
 }
+
+stage() { run_stage "$@" || true; } # name, command: the run continues if the command fails
+
+must() { run_stage "$@" || fail_run; } # name, command: the run ends if the command fails
 
 # Notes stages that cannot run on this machine. With STRICT=1, as in CI, each of them is a failure.
 leave_out() { # reason, names of stages
@@ -79,16 +45,25 @@ leave_out() { # reason, names of stages
     ! has_failed || end_report
 }
 
-# For builds and downloads. A resumed run repeats them, because their files may be gone.
-must() { # name, command: the run ends if the command fails
-    run_stage "$@"
-    ! has_failed || end_report
+# Runs a build or download at its first use in a run. A second caller beside the first one waits for it.
+once() { # function
+    {
+        flock 9
+        [ -e "$TEST_REPORT/.$1.finished" ] || "$1"
+        touch "$TEST_REPORT/.$1.finished"
+    } 9>"$TEST_REPORT/.$1.lock"
 }
 
 # Runs two functions at the same time. Unlike a background job, a pipeline ends with Ctrl-C.
 beside() { # function whose stages print only into their logs, command
-    # shellcheck disable=SC2260
-    "$1" >/dev/null | "${@:2}"
+    local statuses
+    # A test of the pipeline's status would turn off `set -e` inside the functions.
+    set +e
+    (set -e; "$1" >/dev/null) | (set -e; "${@:2}")
+    statuses=("${PIPESTATUS[@]}")
+    set -e
+    [ "${statuses[1]}" = 0 ] || exit "${statuses[1]}"
+    [ "${statuses[0]}" = 0 ] || fail_run
 }
 
 # Prints the ten slowest test programs and cluster cases.
@@ -115,11 +90,10 @@ summary() {
         tail -n 12 "$(log_of "$name")" | cut -c1-160
     done <"$TEST_REPORT/stages.tsv"
     printf '\nThe report: %s\n' "$TEST_REPORT"
-    sort -u "$TEST_REPORT/repeated.txt" | sed 's/^/failed before the run was resumed: /'
     awk -v failed=$failed -v seconds=$SECONDS -v strict="${STRICT:-}" '
         /^test result:/ { passed += $4; wrong += $6; ignored += $8 }
         /^test .* ignored, .*; run by make/ { next }
-        /^test .* \.\.\. (ignored|FAILED)/ || /^reason of / { print }
+        /^test .* \.\.\. (ignored|FAILED)/ || /^(reason of|failed before:) / { print }
         /^left out: / && !noted[$0]++ { print; incomplete = strict != "" }
         /^note: (Docker|Debian|the docker CLI|lints)/ && !noted[$0]++ { print }
         END { if (!failed && !passed) print "no test has run: is the name right?"
@@ -131,4 +105,9 @@ summary() {
 end_report() {
     summary | tee "$TEST_REPORT/summary.txt" || exit 1
     exit 0
+}
+
+fail_run() {
+    (end_report) || true
+    exit 1
 }

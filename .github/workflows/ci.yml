@@ -19,15 +19,15 @@ jobs:
     timeout-minutes: 350
     strategy:
       fail-fast: false
-      # The parts of `make test-release` are jobs of their own, because together they exceed a job's time limit.
+      # The parts of `make test-release` are jobs of their own, so that they run at the same time.
       matrix:
-        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test", "test-full", "test-matrix", "test-setup", "test-package", "test-reboots", "fuzz"]' || '["test"]') }}
+        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test lint", "test-full", "test-matrix", "test-setup", "test-package", "test-reboots", "fuzz"]' || '["test lint"]') }}
     env:
       TIER: ${{ matrix.tier }}
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the upgrade cases build earlier commits
+          fetch-depth: 0 # the upgrade cases build the last release
           persist-credentials: false
       - name: Load the kernel modules of the lab
         run: sudo modprobe --all vxlan veth tun macvlan ipvlan br_netfilter nf_tables

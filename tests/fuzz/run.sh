@@ -20,7 +20,7 @@ fuzz() { # test program, name of the test
 }
 
 programs=$(RUSTC_WORKSPACE_WRAPPER=$PWD/tests/fuzz/rustc.sh "${CARGO:-cargo}" test --profile "${PROFILE:-dev}" \
-    --workspace --all-features --lib --no-run --message-format=json-render-diagnostics |
+    --all-features --lib --no-run --message-format=json-render-diagnostics |
     sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 targets=()
 while read -r program; do

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Runs the eBPF tests on the kernels that README promises, each in an emulated machine.
-# usage: tests/kernels/test.sh [--short | --packets] [SUITE…]        SUITE as for run-on.sh; without one: all
+# usage: tests/kernels/test.sh [--short | --packets | --without-packets] [SUITE…]        SUITE as for run-on.sh; without one: all
 # One boot per kernel runs the checks of guest.sh; with --short only some packet tables and the daemon's start,
-# with --packets only the packet tests. Root is not needed.
+# with --packets only the packet tests, and with --without-packets the other checks. Root is not needed.
 # Needs what `make build` builds; PROFILE=dev takes the gate's build.
 # ARCH=arm64: on a kernel for this processor, with what `ARCH=arm64 packaging/build.sh release` builds.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 part=
-case ${1:-} in --short | --packets) part=${1#--}; shift ;; esac
+case ${1:-} in --short | --packets | --without-packets) part=${1#--}; shift ;; esac
 [ $# -gt 0 ] || set -- no-btf bookworm trixie sid
 tests/lab/install-packages.sh kernels
 
@@ -32,10 +32,10 @@ if [ "$part" != packets ]; then
 fi
 programs=(packets)
 # All checks of one kernel take over 20 minutes on a slow processor.
-[ -n "$part" ] || export SECONDS_MAX=${SECONDS_MAX:-3600}
-[ -n "$part" ] || programs+=(ipsec host attach)
+[ "$part" = short ] || export SECONDS_MAX=${SECONDS_MAX:-3600}
+[[ $part = @(short|packets) ]] || programs+=(ipsec host attach)
 for name in "${programs[@]}"; do
-    path=$("${CARGO:-cargo}" test --profile "$profile" --workspace --all-features "${target[@]}" --test "$name" \
+    path=$("${CARGO:-cargo}" test --profile "$profile" --all-features "${target[@]}" --test "$name" \
         --no-run --message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' |
         grep "/$name-[^/]*$")
     export "SWARMNET_TEST_${name^^}=$path"
@@ -47,11 +47,12 @@ on_kernel() { # suite
     case $1,$part in
         *,packets) checks=(all_packets) ;;
         *,short) checks=(short_packets compilers serve) ;;
-        no-btf,) checks=(small_kernel short_packets serve) ;;
-        bookworm,) checks=(all_packets compilers encryption clsact short_key hide_btf serve without_modules) ;;
-        trixie,) checks=(packets compilers encryption tcx stacked serve) ;;
+        no-btf,*) checks=(small_kernel short_packets serve) ;;
+        bookworm,*) checks=(all_packets compilers encryption clsact short_key hide_btf serve without_modules) ;;
+        trixie,*) checks=(packets compilers encryption tcx stacked serve) ;;
         *) checks=(packets compilers encryption tcx serve) ;;
     esac
+    [ "$part" != without-packets ] || mapfile -t checks < <(printf '%s\n' "${checks[@]}" | grep -v 'packets$')
     tests/kernels/run-on.sh "$1" /usr/bin/sh "$PWD/tests/kernels/guest.sh" "${checks[@]}"
 }
 

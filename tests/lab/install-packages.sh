@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, bench, fuzz, kernels, emulated-lab, bare, machines, release, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, bench, fuzz, kernels, emulated-lab, bare, machines, release, browser, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -77,17 +77,13 @@ need_group() {
             need fail2ban fail2ban-server
             need python3-pyinotify /usr/share/doc/python3-pyinotify
             need libcap2-bin setcap
-            need chromium-driver chromedriver
             need python3-pip /usr/share/doc/python3-pip
             ;;
         bench)
-            need wrk wrk
-            need valgrind vgdb
             need util-linux taskset
             need dnsmasq-base dnsmasq
             need unbound unbound
-            need etcd-server etcd
-            need keepalived keepalived
+            need socat socat
             ;;
         emulated-lab)
             # Debian 12 has it in a package of QEMU.
@@ -127,8 +123,10 @@ need_group() {
             need dpkg-dev dpkg-shlibdeps
             need openssh-client ssh-keygen
             ;;
-        screenshot)
+        browser)
             need chromium-driver chromedriver
+            ;;
+        screenshot)
             need fonts-inter /usr/share/doc/fonts-inter
             ;;
         arm64)

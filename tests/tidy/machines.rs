@@ -7,7 +7,7 @@ pub(crate) fn run(script: &str) -> (bool, String) {
     let folder = tempfile::tempdir().unwrap();
     let mut shell = Command::new("bash");
     shell.args(["-aeo", "pipefail", "-c", &format!("exec 2>&1; {script}")]).arg(super::root());
-    for variable in ["STRICT", "CARGO", "RESUME"] {
+    for variable in ["STRICT", "CARGO", "RESULTS"] {
         shell.env_remove(variable);
     }
     let ran = shell.current_dir(&folder).output().unwrap();

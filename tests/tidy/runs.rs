@@ -1,42 +1,137 @@
-//! A long test run reports its progress, and can be resumed.
+//! A long test run reports its progress, and repeats only what a change can affect.
+
+use std::collections::BTreeSet;
 
 use crate::machines::run;
 
-/// A repository with a run that was interrupted after a build, a passed stage and a failed stage.
-const INTERRUPTED: &str = r#"
-    . "$0/tests/stages.sh"
-    commit() { git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit -q --allow-empty -m test; }
+/// A clone with the real scripts. `trial` is one run, and `passes` a stage that passes.
+const CLONE: &str = r#"
+    unset LAB_SUFFIX PREVIOUS SEED
+    RESULTS=$PWD/results
+    mkdir clone; cd clone; git init -q
+    mkdir -p tests/cluster/mesh agent/src ebpf docs vagrant
+    cp "$0"/tests/{run,stages,results,progress,lints,prepare}.sh tests
+    echo target >.gitignore
+    echo 'block docs/install.md' >vagrant/test.sh
+    echo 'expect_file!["../../docs/cli.md"]' >agent/src/lib.rs
+    touch docs/{install,cli,tutorial}.md tests/cluster/mesh/paths.rs ebpf/lib.c
+    git add .
+    rustc() { echo 1; }; clang() { echo 1; }
     passes() { echo "running $1"; echo 'test result: ok. 1 passed; 0 failed; 0 ignored'; }
-    git init -q; echo target >.gitignore; git add .; commit
-    (begin_report full; must build true; stage first passes first; stage second false) >/dev/null
-    RESUME=1
+    trial() { bash -ec ". tests/stages.sh; . tests/results.sh; set -o pipefail
+                        begin_report trial; begin_records; $1; end_report"; }
 "#;
 
-#[test]
-fn a_resumed_run_skips_only_the_tests_that_have_passed() {
-    let (ok, text) = run(&format!(
-        "{INTERRUPTED} begin_report full; must build echo running build
-         for name in first second third; do stage $name passes $name; done; end_report"
-    ));
-    let started: Vec<&str> =
-        text.lines().filter_map(|line| line.strip_prefix("running ")).collect();
-    assert_eq!(started, ["build", "second", "third"], "{text}");
-    assert!(ok && text.contains("3 passed, 0 failed"), "{text}");
-    assert!(text.contains("failed before the run was resumed: second"), "{text}");
+/// Returns what the stages and cases of a script have said that they run.
+fn started(text: &str) -> Vec<&str> {
+    text.lines().filter_map(|line| line.strip_prefix("running ")).collect()
 }
 
 #[test]
-fn a_run_is_not_resumed_with_other_sources_or_settings() {
-    for change in ["commit", "echo edited >>.gitignore", "touch new.rs", "PROFILE=other"] {
-        let (ok, text) = run(&format!("{INTERRUPTED} {change}; begin_report full"));
-        assert!(!ok && text.contains("differ from the last run"), "{change}: {text}");
+fn a_change_repeats_only_the_stages_that_it_can_affect() {
+    let all = "sources cases unit package program ebpf";
+    let changes = [
+        ("touch agent/src/lib.rs; git rm -q --cached ebpf/lib.c", ""),
+        ("cp -r . ../other; cd ../other; rm -r target", ""),
+        ("echo x >>docs/tutorial.md", "sources"),
+        ("echo x >>docs/install.md", "sources package"),
+        ("echo x >>docs/cli.md", "sources unit"),
+        ("echo x >>tests/cluster/mesh/paths.rs", "sources cases"),
+        ("chmod +x vagrant/test.sh", "sources cases package"),
+        ("rm agent/src/lib.rs", "sources cases unit package program"),
+        ("mkdir new; touch new/file", all),
+        ("export SEED=7", all),
+    ];
+    let mut script = format!(
+        r#"{CLONE} stages='for kind in {all}; do recorded $kind $kind passes $kind; done'
+           trial "$stages" >/dev/null"#
+    );
+    for (change, _) in changes {
+        script += &format!("\necho change; {change}; trial \"$stages\"");
+    }
+    let (ok, text) = run(&script);
+    assert!(ok, "{text}");
+    let runs: Vec<&str> = text.split("change\n").skip(1).collect();
+    assert_eq!(runs.len(), changes.len(), "{text}");
+    for ((change, repeated), printed) in changes.into_iter().zip(runs) {
+        assert_eq!(started(printed).join(" "), repeated, "{change}");
+        assert!(printed.contains("6 passed, 0 failed"), "{printed}");
     }
 }
 
 #[test]
-fn the_results_of_another_tier_are_not_resumed() {
-    let (ok, text) = run(&format!("{INTERRUPTED} begin_report matrix"));
-    assert!(!ok && text.contains("no run to continue"), "{text}");
+fn only_a_complete_pass_with_unchanged_sources_is_recorded() {
+    let (ok, text) = run(&format!(
+        r#"{CLONE}
+           edits() {{ passes; echo x >ebpf/lib.c; : >ebpf/lib.c; }}
+           trial 'recorded program good passes; recorded program failed false
+                  recorded program incomplete echo "left out: links: no tcx"
+                  recorded program edited edits' >/dev/null && exit 1
+           trial 'for name in good failed incomplete edited; do recorded program $name passes $name; done'"#
+    ));
+    assert_eq!(started(&text), ["failed", "incomplete", "edited"], "{text}");
+    assert!(ok && text.contains("failed before: failed, in "), "{text}");
+}
+
+#[test]
+fn a_case_runs_again_after_a_failure_or_an_edit_of_its_page() {
+    let (ok, text) = run(&format!(
+        r#"{CLONE}
+           cases() {{
+               printf 'reader@28\tdocs/tutorial.md\n' >>"$TEST_REPORT/pages.tsv"
+               printf 'test %s (1.0 s)\n' 'plain@28 ... ok' 'reader@28 ... ok' 'broken@28 ... FAILED'
+               printf 'left out: links: no tcx\ntest incomplete@28 ... ok (1.0 s)\n'
+           }}
+           show() {{ trial 'echo running $(recorded_cases); exit'; }}
+           trial 'cases | record_cases; exit' >/dev/null; show
+           echo x >>docs/install.md; show
+           echo x >>docs/tutorial.md; show
+           echo x >>agent/src/lib.rs; show"#
+    ));
+    assert!(ok, "{text}");
+    let both = "running plain@28 reader@28";
+    assert_eq!(text.lines().collect::<Vec<_>>(), [both, both, "running plain@28", "running"]);
+}
+
+#[test]
+fn a_release_run_builds_only_for_the_stages_without_a_record() {
+    let (ok, text) = run(&format!(
+        r#"{CLONE}
+           mkdir -p packaging tests/{{lab,kernels}} target/release
+           for script in packaging/version.sh tests/{{compilers.sh,kernels/{{test,gate,run-on}}.sh}} \
+               tests/lab/fetch-tool.sh target/release/swarmnet-lab; do ln -s /bin/true $script; done
+           cat >>tests/prepare.sh <<'END'
+lint_scripts() {{ :; }}
+fetch_packages_of_cases() {{ :; }}
+cluster() {{ :; }}
+END
+           cargo() {{ passes "cargo $1"; echo 'test timed ... ok'; }}
+           make() {{ passes "make $1"; [ "$1" != "$FAILING" ]; }}
+           PROFILE=release SUDO=
+           FAILING=test-reboots tests/run.sh release >/dev/null && exit 1
+           FAILING= tests/run.sh release"#
+    ));
+    assert_eq!(started(&text), ["make test-reboots"], "{text}");
+    assert!(ok && text.contains("recorded  harsh run"), "{text}");
+}
+
+/// The records count no page as an input of the product, and know only the pages that a case has noted.
+#[test]
+fn pages_are_neither_part_of_the_product_nor_read_by_a_case_itself() {
+    let mut offences = BTreeSet::new();
+    for (path, text) in super::read_files(&["rs"]) {
+        let is_case = path.starts_with("tests/cluster/");
+        if !is_case && path.contains("tests") {
+            continue;
+        }
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        let names_page = |line: &str| line.contains("../docs/") || line.contains("../README.md");
+        let includes_page = |line: &str| line.contains("include_") && line.contains(".md\"");
+        if code.lines().any(|line| includes_page(line) || is_case && names_page(line)) {
+            offences.insert(path);
+        }
+    }
+    super::assert_none("files that read a page; cases use `console::read`", &offences);
 }
 
 #[test]
@@ -50,26 +145,4 @@ fn the_estimate_follows_the_clock_or_the_finished_cases() {
         estimates.map(|(_, rest)| rest.trim_end_matches(" min left")).collect();
     assert!(ok, "{text}");
     assert_eq!(minutes, ["30", "25", "20", "20", "5"]);
-}
-
-#[test]
-fn the_release_tests_continue_inside_the_tier_that_was_interrupted() {
-    let (ok, text) = run(r#"
-        mkdir tests bin; cp "$0"/tests/{release,stages}.sh tests
-        cat >bin/make <<'END'
-#!/usr/bin/env bash
-echo "running $1 ${*: -1}"
-[ "$1" != test-matrix ] || mkdir -p "target/test-report/$(date +%Y%m%d-%H%M%S)-matrix"
-[[ " $FAILING " != *" $1 "* ]] && echo 'test result: ok. 1 passed; 0 failed; 0 ignored'
-END
-        chmod +x bin/make; PATH=$PWD/bin:$PATH; unset LAB_SUFFIX RESUME
-        git init -q; echo target >.gitignore; git add .
-        git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit -q -m test
-        FAILING='test-matrix test-setup' tests/release.sh >/dev/null && exit 1
-        FAILING= RESUME=1 tests/release.sh"#);
-    let started: Vec<&str> =
-        text.lines().filter_map(|line| line.strip_prefix("running ")).collect();
-    assert_eq!(started, ["test-setup RESUME=0", "test-matrix RESUME=1"], "{text}");
-    assert!(ok && text.contains("7 passed, 0 failed"), "{text}");
-    assert_eq!(text.matches(" s  ok        make ").count(), 7, "{text}");
 }
