@@ -74,6 +74,8 @@ fetch_for_gate() {
 
 check_and_build_daemon() {
     check_sources
+    # In one command, the last crates keep two processors busy.
+    must "build of the daemon and the cases" "$CARGO" build --profile "$PROFILE" --bins --test cluster
     build_daemon
 }
 
@@ -83,10 +85,17 @@ prepare_gate() {
     build_cases
 }
 
+# Each test with real interfaces waits seconds for the kernel's verifier, so the gate runs only those of main.rs.
+quick_unit_tests() {
+    local submodules
+    mapfile -t submodules < <(cargo_test --test attach -- --list | sed -n 's/^\(.*::.*\): test$/--skip=\1/p')
+    unit_tests --skip="$SLOW" "${submodules[@]}"
+}
+
 # The compiler and the unit tests use the processors while the cluster cases wait.
 unit_tests_of_gate() {
     stage "build of the tests, with lints" in_idle_time build_and_lint
-    stage "unit and packet tests" unit_tests --skip="$SLOW"
+    stage "unit and packet tests" quick_unit_tests
 }
 
 gate() {
@@ -94,7 +103,7 @@ gate() {
     reason=$(tests/check-machine.sh lab 2>&1) || { gate_without_root "${reason//$'\n'/ }"; return; }
     add_step 500 "downloads and build" prepare_gate
     # More labs would not end the step earlier, and the start of each one costs CPU time.
-    add_step 550 "cluster cases and unit tests" beside unit_tests_of_gate stage "cluster cases" cluster --tier=gate --labs="${LABS:-3}"
+    add_step 650 "cluster cases and unit tests" beside unit_tests_of_gate stage "cluster cases" cluster --tier=gate --labs="${LABS:-3}"
     add_step 30 "timed unit tests" stage "timed unit tests" timed_unit_tests
     run_steps
 }

@@ -49,28 +49,6 @@ async fn at_every_step(pin: Option<&str>, scenario: impl AsyncFn(Arc<Cluster>, &
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_move_onto_an_outdated_copy_keeps_every_row() {
-    at_every_step(Some("n1"), async |cluster, interruption| {
-        cluster.move_to("n2").await.unwrap();
-        let target = &cluster.hosts["n1"];
-        let outdated = rows(&target.mountpoint(VOLUME));
-        let outcome = interruption.of(&cluster, cluster.move_to("n1")).await;
-        if outcome.as_ref().is_err_and(|error| error.to_string().contains("stays on n2")) {
-            assert_eq!(cluster.writer(), Some("n2"));
-        }
-        if outcome.is_err() && cluster.writer() == Some("n2") {
-            cluster.move_to("n1").await.unwrap();
-        }
-        assert_eq!(cluster.writer(), Some("n1"));
-        let copies = target.volume_names();
-        assert!(copies.iter().any(|name| rows(&target.mountpoint(name)) == outdated));
-        assert!(copies.iter().all(|name| !name.contains("incoming")), "{copies:?}");
-        assert!(rows(&cluster.hosts["n2"].mountpoint(VOLUME)).starts_with(&outdated));
-    })
-    .await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_move_that_is_reverted_keeps_every_row() {
     at_every_step(None, async |cluster, interruption| {
         cluster.hosts["n2"].state().rejects_tasks = true;
@@ -145,27 +123,58 @@ async fn a_prune_removes_only_the_outdated_copy() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_import_in_place_leaves_the_old_or_the_new_data() {
-    at_every_step(Some("n1"), async |cluster, interruption| {
-        let archive = cluster.export().await.unwrap();
-        let before = cluster.clients().acknowledged.clone();
-        let outcome = interruption.of(&cluster, cluster.replace("n1", &archive)).await;
-        assert_eq!(cluster.writer(), Some("n1"));
-        let is_restored = !cluster.clients().acknowledged.starts_with(&before);
-        assert!(is_restored || outcome.is_err());
-        if let Err(error) = outcome
-            && is_restored
-            && !matches!(interruption.fault, Fault::Crash | Fault::ClientLeaves)
-        {
-            assert!(error.to_string().contains("may already have the archive's data"), "{error}");
-        }
-        let host = &cluster.hosts["n1"];
-        assert!(
-            host.volume_names()
-                .iter()
-                .any(|name| rows(&host.mountpoint(name)).starts_with(&before))
-        );
-    })
-    .await;
+mod slow {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    async fn a_move_onto_an_outdated_copy_keeps_every_row() {
+        at_every_step(Some("n1"), async |cluster, interruption| {
+            cluster.move_to("n2").await.unwrap();
+            let target = &cluster.hosts["n1"];
+            let outdated = rows(&target.mountpoint(VOLUME));
+            let outcome = interruption.of(&cluster, cluster.move_to("n1")).await;
+            if outcome.as_ref().is_err_and(|error| error.to_string().contains("stays on n2")) {
+                assert_eq!(cluster.writer(), Some("n2"));
+            }
+            if outcome.is_err() && cluster.writer() == Some("n2") {
+                cluster.move_to("n1").await.unwrap();
+            }
+            assert_eq!(cluster.writer(), Some("n1"));
+            let copies = target.volume_names();
+            assert!(copies.iter().any(|name| rows(&target.mountpoint(name)) == outdated));
+            assert!(copies.iter().all(|name| !name.contains("incoming")), "{copies:?}");
+            assert!(rows(&cluster.hosts["n2"].mountpoint(VOLUME)).starts_with(&outdated));
+        })
+        .await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    async fn an_import_in_place_leaves_the_old_or_the_new_data() {
+        at_every_step(Some("n1"), async |cluster, interruption| {
+            let archive = cluster.export().await.unwrap();
+            let before = cluster.clients().acknowledged.clone();
+            let outcome = interruption.of(&cluster, cluster.replace("n1", &archive)).await;
+            assert_eq!(cluster.writer(), Some("n1"));
+            let is_restored = !cluster.clients().acknowledged.starts_with(&before);
+            assert!(is_restored || outcome.is_err());
+            if let Err(error) = outcome
+                && is_restored
+                && !matches!(interruption.fault, Fault::Crash | Fault::ClientLeaves)
+            {
+                assert!(
+                    error.to_string().contains("may already have the archive's data"),
+                    "{error}"
+                );
+            }
+            let host = &cluster.hosts["n1"];
+            assert!(
+                host.volume_names()
+                    .iter()
+                    .any(|name| rows(&host.mountpoint(name)).starts_with(&before))
+            );
+        })
+        .await;
+    }
 }

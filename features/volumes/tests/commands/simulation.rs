@@ -22,7 +22,6 @@ use crate::faults::Fault;
 use crate::operator::stack_file;
 
 const SEEDS: u64 = 300;
-const UNOPTIMIZED_PERCENT: u64 = 20;
 const ACTIONS: usize = 16;
 const STOP_TICKS: [u32; 3] = [0, 12, 50];
 const FAULT_PROBABILITY: f64 = 0.25;
@@ -96,22 +95,6 @@ struct Simulation {
 
 fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_writer_sees_every_acknowledged_write_unless_the_operator_has_consented() {
-    let default = if cfg!(debug_assertions) { UNOPTIMIZED_PERCENT } else { 100 };
-    let count = SEEDS * setting("SEEDS_PERCENT").unwrap_or(default) / 100;
-    let mut succeeded = BTreeSet::new();
-    for seed in setting("SEED").map_or(0..count, |seed| seed..seed + 1) {
-        println!("SEED={seed}");
-        let mut simulation = Simulation::new(seed).await;
-        for _ in 0..ACTIONS {
-            succeeded.extend(simulation.step().await);
-        }
-        simulation.recover().await;
-    }
-    assert!(succeeded.len() == WEIGHTS.len() || setting("SEED").is_some(), "only {succeeded:?}");
 }
 
 impl Simulation {
@@ -416,5 +399,28 @@ impl Simulation {
         assert!(cluster.writer().is_some(), "{:#?}", cluster.tables().volume_records());
         self.stack_file = stack_file(1, cluster.writer().filter(|_| self.random.random()));
         cluster.deploy(self.stack_file.clone());
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    async fn a_writer_sees_every_acknowledged_write_unless_the_operator_has_consented() {
+        let count = SEEDS * setting("SEEDS_PERCENT").unwrap_or(100) / 100;
+        let mut succeeded = BTreeSet::new();
+        for seed in setting("SEED").map_or(0..count, |seed| seed..seed + 1) {
+            println!("SEED={seed}");
+            let mut simulation = Simulation::new(seed).await;
+            for _ in 0..ACTIONS {
+                succeeded.extend(simulation.step().await);
+            }
+            simulation.recover().await;
+        }
+        assert!(
+            succeeded.len() == WEIGHTS.len() || setting("SEED").is_some(),
+            "only {succeeded:?}"
+        );
     }
 }

@@ -44,16 +44,6 @@ struct Maintenance {
     log: Vec<String>,
 }
 
-#[test]
-fn no_maintenance_loses_the_newest_data() {
-    let runs: Vec<_> = (0..SEEDS).map(|seed| std::panic::catch_unwind(|| run(seed))).collect();
-    assert_eq!(runs.iter().filter(|run| run.is_err()).count(), 0, "seeds have failed");
-    let log: Vec<_> = runs.into_iter().flatten().flatten().collect();
-    for event in ["moved", "pruned", "restore", "rejoin", "follow move", "follow accept"] {
-        assert!(log.iter().any(|line| line.starts_with(event)), "no seed has reached: {event}");
-    }
-}
-
 /// Returns the events of the run.
 fn run(seed: u64) -> Vec<String> {
     let mut maintenance = Maintenance::new(seed);
@@ -329,5 +319,20 @@ impl Maintenance {
             _ => self.fail(&format!("unknown remedy: {command}")),
         }
         self.log.push(format!("follow {command}"));
+    }
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    fn no_maintenance_loses_the_newest_data() {
+        let runs: Vec<_> = (0..SEEDS).map(|seed| std::panic::catch_unwind(|| run(seed))).collect();
+        assert_eq!(runs.iter().filter(|run| run.is_err()).count(), 0, "seeds have failed");
+        let log: Vec<_> = runs.into_iter().flatten().flatten().collect();
+        for event in ["moved", "pruned", "restore", "rejoin", "follow move", "follow accept"] {
+            assert!(log.iter().any(|line| line.starts_with(event)), "no seed has reached: {event}");
+        }
     }
 }
