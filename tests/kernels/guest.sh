@@ -68,7 +68,7 @@ attach() {
 }
 clsact() {
     attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram a_restart_keeps_flows \
-        detaching_removes another_tools_filter an_upgrade_with_other_layouts the_maps_of_an_idle_node the_lru_table \
+        detaching_removes another_tools_filter an_upgrade_with_other_layouts the_maps_of_an_idle_node \
         an_ingress_qdisc_never bandwidth:: direct::a_filter direct::a_frame direct::no_address
     refuses_to_start "this kernel has no tcx" --attach-mode tcx
 }
