@@ -59,7 +59,7 @@ async fn bodies_of_the_wrong_type_or_form_are_refused() {
     bed.stop().await;
 }
 
-/// What the managers never hear of; their own refusals are tried on a cluster.
+/// The managers never hear of these requests. Their own refusals are in `simulated/bad_specs.rs`.
 #[tokio::test]
 async fn a_wrong_field_of_any_spelling_is_named_by_create_and_update() {
     let bed = Bed::manager();

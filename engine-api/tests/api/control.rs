@@ -32,6 +32,7 @@ use swarmnet_model::{
 };
 
 use crate::files::carry_out;
+use crate::simulated::leader::Leader;
 
 pub(crate) const MASTER: &str = "mam76vp6j0ribkwvvzvpbvdre";
 pub(crate) const OVERLAY: &str = "vby3ukx1ii312sevyorhpn6y8";
@@ -40,6 +41,8 @@ const NOT_MANAGER: &str = "This node is not a swarm manager. Worker nodes can't 
                            promote the current node to a manager.";
 
 pub(crate) struct FakeControl {
+    /// If present, it answers reads and calls in place of `tables`.
+    pub(crate) leader: Option<Arc<Leader>>,
     pub(crate) lacks_leader: bool,
     /// True if reads wait for an election that never ends.
     pub(crate) awaits_leader: bool,
@@ -62,6 +65,7 @@ pub(crate) struct FakeControl {
 impl FakeControl {
     fn new(node: LocalNode, tables: Tables) -> Self {
         Self {
+            leader: None,
             lacks_leader: false,
             awaits_leader: false,
             node: Mutex::new(node),
@@ -148,6 +152,13 @@ impl FakeControl {
         change(&mut self.tables.lock().unwrap());
     }
 
+    fn snapshot(&self) -> Arc<Tables> {
+        match &self.leader {
+            Some(leader) => leader.tables(),
+            None => Arc::new(self.tables.lock().unwrap().clone()),
+        }
+    }
+
     fn create_service(tables: &mut Tables, spec: ServiceSpec) -> Result<Reply, CallError> {
         if tables.services.values().any(|service| service.spec.name == spec.name) {
             let text = format!(
@@ -166,24 +177,10 @@ impl FakeControl {
             tables.tasks.insert(task);
         }
         let service = Service {
-            id: id.clone(),
             version: tables.version,
             spec_version: tables.version,
-            created_at: now(),
-            updated_at: now(),
             endpoint: Some(endpoint(&spec)),
-            spec,
-            previous_spec: None,
-            is_spec_repeated: false,
-            served: Default::default(),
-            constraints_before_move: Vec::new(),
-            extensions: Default::default(),
-            images: Default::default(),
-            update_status: None,
-            job: None,
-            pending_delete: false,
-            registry: Default::default(),
-            revisions: Default::default(),
+            ..Service::new(id.clone(), spec, now())
         };
         tables.services.insert(id.clone(), Arc::new(service));
         Ok(Reply::Created(id.to_string()))
@@ -234,14 +231,14 @@ impl ControlPlane for FakeControl {
         match (node.state, node.is_manager) {
             (LocalState::Active, true) if self.awaits_leader => std::future::pending().await,
             (LocalState::Active, true) if self.lacks_leader => Err(CallError::no_leader()),
-            (LocalState::Active, true) => Ok(Arc::new(self.tables.lock().unwrap().clone())),
+            (LocalState::Active, true) => Ok(self.snapshot()),
             (LocalState::Active, false) => Err(CallError::api(Code::Unavailable, NOT_MANAGER)),
             _ => Err(CallError::api(Code::Unavailable, "no swarm")),
         }
     }
 
     fn known_tables(&self) -> Option<Arc<Tables>> {
-        Some(Arc::new(self.tables.lock().unwrap().clone()))
+        Some(self.snapshot())
     }
 
     async fn raft_view(&self) -> RaftView {
@@ -308,6 +305,9 @@ impl ControlPlane for FakeControl {
 
     async fn call(&self, call: Call) -> Result<Reply, CallError> {
         self.calls.lock().unwrap().push(call.clone());
+        if let Some(leader) = &self.leader {
+            return leader.call(call).await;
+        }
         let mut tables = self.tables.lock().unwrap();
         tables.version.0 += 1;
         match call {
@@ -404,7 +404,7 @@ impl ControlPlane for FakeControl {
     }
 
     fn now(&self) -> Timestamp {
-        now()
+        self.leader.as_deref().map_or_else(now, Leader::now)
     }
 
     async fn attach(&self, request: AttachRequest) -> Result<AttachedNetworks, CallError> {

@@ -17,6 +17,7 @@ mod logs;
 mod passthrough;
 mod recorded;
 mod remote_containers;
+mod simulated;
 mod spec_checks;
 mod statements;
 mod swarm;
