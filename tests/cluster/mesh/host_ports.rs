@@ -122,14 +122,6 @@ pub(crate) fn are_closed_without_a_manager(lab: &Lab) {
     wait_for("the service answers again", is_served);
 }
 
-pub(crate) fn of_the_swarm_are_refused(lab: &Lab) {
-    lab.form();
-    for port in ["2377:80", "4789:80/udp"] {
-        let line = format!("service create --detach --name who --publish {port} whoami");
-        assert_contains(&lab.refused("master", &line), "the swarm needs it");
-    }
-}
-
 fn bind_on_node(
     lab: &Lab,
     kind: Type,

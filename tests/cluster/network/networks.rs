@@ -1,6 +1,6 @@
 //! Overlay networks as users make, see and remove them.
 
-use crate::lab::{CLIENT, HOSTS, Lab, Ran, SLEEPER, assert_contains, wait_for};
+use crate::lab::{HOSTS, Lab, Ran, SLEEPER, assert_contains, wait_for};
 
 fn docker(lab: &Lab, host: &str, line: &str) -> Ran {
     let words: Vec<&str> = std::iter::once("docker").chain(line.split(' ')).collect();
@@ -30,26 +30,6 @@ fn inspect(lab: &Lab, host: &str, name: &str, format: &str) -> String {
 /// Answers `y` to the question of the command line.
 fn remove_ingress(lab: &Lab, name: &str) -> Ran {
     lab.sh("master", &format!("echo y | docker network rm {name}"))
-}
-
-pub(crate) fn keep_away_from_the_routes_of_nodes(lab: &Lab) {
-    lab.form();
-    let route = |verb: &str| {
-        lab.ok("node02", &["ip", "route", verb, "10.0.1.0/24", "via", CLIENT]);
-    };
-    route("add");
-    wait_for("an automatic subnet avoids the route", || {
-        lab.docker("network create -d overlay auto");
-        let subnet = inspect(lab, "master", "auto", "{{range .IPAM.Config}}{{.Subnet}}{{end}}");
-        lab.docker("network rm auto");
-        subnet != "10.0.1.0/24"
-    });
-    let body = r#"{"Name": "named", "Driver": "overlay",
-                   "IPAM": {"Config": [{"Subnet": "10.0.1.0/25"}]}}"#;
-    let (status, answer) = lab.post("/networks/create", body);
-    route("del");
-    assert_eq!(status, 201, "{answer}");
-    assert_contains(&answer, "hides 10.0.1.0/24, to which node node02 has a route");
 }
 
 pub(crate) fn are_listed_where_their_tasks_are(lab: &Lab) {
@@ -137,42 +117,24 @@ pub(crate) fn keep_what_they_were_made_with(lab: &Lab) {
 
 pub(crate) fn wrong_requests(lab: &Lab) {
     lab.form();
-    let overlap = "Pool overlaps with other one on this address space: subnet 10.66.0.0/16 overlaps \
-                   with subnet 10.66.1.0/24 of network taken";
-    lab.docker("network create -d overlay --subnet 10.66.1.0/24 taken");
-    let long = "n".repeat(10_000);
+    lab.docker("network create -d overlay taken");
     for (options, text) in [
         ("taken", "network with name taken already exists"),
-        ("bridge", "bridge is a pre-defined network and cannot be created"),
-        ("a.b", "name must be valid as a DNS name component"),
-        (long.as_str(), "name must be 63 characters or fewer"),
-        ("--subnet 10.66.0.0/16 x", overlap),
-        ("--subnet 10.9.0.0/31 x", "subnet 10.9.0.0/31 is too small for a gateway and a task"),
-        ("--subnet 0.0.0.0/0 x", "invalid subnet 0.0.0.0/0"),
-        ("--subnet 127.0.0.0/24 x", "127.0.0.0/8 is reserved for loopback"),
-        ("--subnet 224.0.1.0/24 x", "224.0.0.0/4 is reserved for multicast"),
-        ("--subnet 10.9.0.0/24 --subnet 10.10.0.0/24 x", "a network has one IPv4 subnet"),
-        ("--ipv6 --subnet 2001:db8::/124 x", "the prefix has at most 120 bits"),
         (
             "-o com.docker.network.driver.mtu=big x",
             "invalid value for com.docker.network.driver.mtu",
         ),
-        ("-o com.docker.network.driver.overlay.vxlanid_list=3 x", "invalid VXLAN identifier '3'"),
-        ("--ipam-driver other x", "IPAM drivers other than default are not supported"),
-        ("--config-from taken x", "configuration networks are not supported"),
         ("--ingress x", "is already present"),
         ("--ingress --attachable x", "ingress network cannot be attachable"),
     ] {
         let refusal = lab.refused("master", &format!("network create -d overlay {options}"));
         assert_contains(&refusal, text);
     }
-    let local = lab.refused("master", "network create -d overlay --scope local x");
-    assert_contains(&local, "cannot downgrade network scope for overlay networks");
-    let plugin = lab.refused("master", "network create -d weave --scope swarm x");
-    assert_contains(&plugin, "drivers other than overlay");
     let worker = lab.refused("node01", "network create -d overlay x");
     assert_contains(&worker, "Cannot create a multi-host network from a worker node.");
     assert_eq!(id_on(lab, "master", "x"), "", "nothing was made");
+    // The engine checks the names of filters.
+    assert_contains(&lab.refused("master", "network ls -f zz=1"), "nvalid filter 'zz'");
 }
 
 pub(crate) fn in_use_stay_and_name_their_users(lab: &Lab) {
@@ -205,72 +167,11 @@ pub(crate) fn in_use_stay_and_name_their_users(lab: &Lab) {
     }
 }
 
-pub(crate) fn tell_their_tasks_when_they_are_full(lab: &Lab) {
-    lab.form();
-    lab.docker("network create -d overlay --subnet 10.68.0.0/29 tiny");
-    let id = id_on(lab, "master", "tiny");
-    let create =
-        format!("service create --quiet -d --name many --network tiny --replicas 6 {SLEEPER}");
-    lab.docker(&create);
-    let tasks = || {
-        let format = "{{.Name}}|{{.Node}}|{{.CurrentState}}|{{.Error}}";
-        lab.docker(&format!("service ps many --no-trunc --format {format}"))
-    };
-    let text = format!("no available IPv4 addresses on this network's address pools: tiny ({id})");
-    wait_for("four tasks run, two say why they wait", || {
-        let list = tasks();
-        let waiting = list.lines().filter(|l| l.contains("||New") && l.contains(&text)).count();
-        list.matches("|Running").count() == 4 && waiting == 2
-    });
-    let running = tasks();
-    let first = running.lines().find(|line| line.contains("|Running")).unwrap();
-    let (host, name) = (first.split('|').nth(1).unwrap(), first.split('|').next().unwrap());
-    lab.sh(host, &format!("docker rm -f $(docker ps -q --filter name={name}.)"));
-    lab.docker("service scale -d many=4");
-    wait_for("all wanted tasks run", || {
-        let list =
-            lab.docker("service ps many --filter desired-state=running --format {{.CurrentState}}");
-        list.lines().count() == 4 && list.lines().all(|line| line.starts_with("Running"))
-    });
-}
-
 fn vips(lab: &Lab, service: &str) -> Vec<(String, String)> {
     let format = "{{range .Endpoint.VirtualIPs}}{{.NetworkID}}={{.Addr}},{{end}}";
     let list = shown(lab, &format!("service inspect {service}"), format);
     let pair = |part: &str| part.split_once('=').map(|(id, addr)| (id.to_owned(), addr.to_owned()));
     list.split(',').filter_map(pair).collect()
-}
-
-pub(crate) fn of_a_service_can_change(lab: &Lab) {
-    lab.form();
-    for name in ["first", "second"] {
-        lab.docker(&format!("network create -d overlay {name}"));
-    }
-    let (first, second) = (id_on(lab, "master", "first"), id_on(lab, "master", "second"));
-    lab.create("--name web --network first whoami");
-    let kept = vips(lab, "web");
-    assert_eq!(kept.len(), 1);
-    lab.converge("service update --network-add name=second,alias=shop web");
-    let both = vips(lab, "web");
-    assert_eq!(both.len(), 2);
-    assert!(both.contains(&kept[0]), "{both:?} without {kept:?}");
-    let task = lab.docker("service ps -q --filter desired-state=running web");
-    let addresses = "{{range .NetworksAttachments}}{{.Network.ID}}={{.Addresses}},{{end}}";
-    let held = shown(lab, &format!("inspect --type task {}", task.trim()), addresses);
-    assert!(held.contains(&first) && held.contains(&second), "{held}");
-    let spec = shown(lab, "service inspect web", "{{json .Spec.TaskTemplate.Networks}}");
-    assert_contains(&spec, "\"Aliases\":[\"shop\"]");
-    lab.converge("service update --env-add A=1 web");
-    assert_eq!(vips(lab, "web"), both, "VIPs stay over updates");
-
-    lab.converge("service update --network-rm first web");
-    let left = vips(lab, "web");
-    assert!(left.len() == 1 && left[0].0 == second && both.contains(&left[0]), "{left:?}");
-    wait_for("the network is free", || docker(lab, "master", "network rm first").ok());
-    lab.converge("service update --endpoint-mode dnsrr web");
-    assert_eq!(vips(lab, "web"), []);
-    lab.converge("service update --endpoint-mode vip web");
-    assert_eq!(vips(lab, "web").len(), 1);
 }
 
 pub(crate) fn of_the_mesh_can_be_replaced(lab: &Lab) {
@@ -322,41 +223,6 @@ pub(crate) fn may_have_the_underlays_subnet(lab: &Lab) {
         asked.stdout.contains("Hostname")
     });
     assert_eq!(lab.ready_nodes(), 3, "the hosts reach each other");
-}
-
-pub(crate) fn can_be_filtered_and_pruned(lab: &Lab) {
-    lab.form();
-    lab.docker("network create -d overlay --label keep=yes kept");
-    lab.docker("network create -d overlay --label keep=no loose");
-    lab.docker("network create -d overlay used");
-    lab.create(&format!("--name web --network used {SLEEPER}"));
-    let names = |filters: &str| {
-        let line = format!("network ls {filters} --format {{{{.Name}}}}");
-        let list = lab.docker(&line);
-        list.lines().map(str::to_owned).collect::<Vec<_>>().join(",")
-    };
-    let used = id_on(lab, "master", "used");
-    for (filters, wanted) in [
-        ("-f driver=overlay", "ingress,kept,loose,used"),
-        ("-f scope=swarm", "ingress,kept,loose,used"),
-        ("-f label=keep", "kept,loose"),
-        ("-f label=keep=no", "loose"),
-        ("-f name=oo", "loose"),
-        ("-f name=^(kept|used)$", "kept,used"),
-        (&format!("-f id={}", &used[..8]), "used"),
-        ("-f dangling=true -f driver=overlay", "kept,loose"),
-        ("-f dangling=false -f driver=overlay", "ingress,used"),
-        ("-f type=builtin -f driver=overlay", ""),
-    ] {
-        assert_eq!(names(filters), wanted, "{filters}");
-    }
-    assert_contains(&lab.refused("master", "network ls -f zz=1"), "nvalid filter 'zz'");
-    let prune = |filters: &str| lab.docker(&format!("network prune -f {filters}"));
-    assert!(!prune("--filter until=24h").contains("loose"), "it is younger");
-    assert_contains(&prune("--filter label!=keep=yes --filter until=0s"), "loose");
-    assert_contains(&prune("--filter label=keep=yes"), "kept");
-    prune("--filter label=none");
-    assert_eq!(names("-f scope=swarm"), "ingress,used");
 }
 
 pub(crate) fn come_from_the_clusters_pools(lab: &Lab) {

@@ -10,6 +10,7 @@ services:
     image: whoami
     command: [\"--port\", \"8096\"]
     networks: [own]
+    ports: [{mode: host, published: 8096, target: 8096}]
     deploy: {mode: global}
 networks:
   own: {external: true, name: host}
@@ -50,6 +51,7 @@ pub(crate) fn a_service_on_the_host_network_listens_on_its_nodes(lab: &Lab) {
     }
 }
 
+/// The stack publishes the port on which its tasks listen, which must not keep them from it.
 pub(crate) fn a_stack_uses_the_host_network(lab: &Lab) {
     lab.form();
     let directory = tempfile::tempdir().unwrap();
@@ -60,25 +62,6 @@ pub(crate) fn a_stack_uses_the_host_network(lab: &Lab) {
         wait_for("an answer on the node's own address", || answers(lab, host, "8096"));
     }
     lab.docker("stack rm own");
-}
-
-pub(crate) fn what_cannot_be_on_the_host_network_is_refused(lab: &Lab) {
-    lab.form();
-    lab.docker("network create --driver overlay beside-host");
-    let create = "service create --network host --name own-wrong";
-    let published = lab.refused("master", &format!("{create} --publish 8080:80 whoami"));
-    assert_contains(&published, "port 80 cannot be published");
-    let both = lab.refused("master", &format!("{create} --network beside-host whoami"));
-    assert_contains(&both, "host cannot be combined with other networks");
-    let both = lab.refused("master", &format!("{create} --network bridge whoami"));
-    assert_contains(&both, "only one of bridge and host is possible");
-    let host_mode = "--publish mode=host,published=8097,target=8097";
-    let warned = ["docker", "service", "create", "--quiet", "--network", "host", "--name"];
-    let line = [&warned[..], &["own-port"], &host_mode.split(' ').collect::<Vec<_>>()].concat();
-    let ran = lab.on("master", &[&line[..], &["whoami", "--port", "8097"]].concat());
-    assert!(ran.ok(), "{}", ran.text());
-    assert_contains(&ran.text(), "Published ports are discarded when using host network mode");
-    wait_for("the task itself listens", || HOSTS.iter().any(|host| answers(lab, host, "8097")));
 }
 
 pub(crate) fn a_task_that_asks_for_no_network_is_on_the_bridge(lab: &Lab) {

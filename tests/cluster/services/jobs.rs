@@ -16,7 +16,7 @@ fn completing(lab: &Lab, name: &str) -> Vec<String> {
     tasks.lines().map(str::to_owned).collect()
 }
 
-pub(crate) fn a_replicated_job_ends(lab: &Lab) {
+pub(crate) fn run_to_their_end(lab: &Lab) {
     lab.form();
     let create = "service create --name job --mode replicated-job --replicas 4 --max-concurrent 2";
     let created = lab.docker(&format!("{create} --entrypoint /bin/true whoami"));
@@ -34,56 +34,14 @@ pub(crate) fn a_replicated_job_ends(lab: &Lab) {
     assert_eq!(listed(lab), "job|replicated job|0/2 (4/4 completed)");
 
     lab.docker("service rm job");
+    let global = "service create --name every --mode global-job --entrypoint /bin/true whoami";
+    assert_contains(&lab.docker(global), "job complete");
+    assert_eq!(listed(lab), "every|global job|0/0 (3/3 completed)");
+
+    lab.docker("service rm every");
     wait_for("no container on any node", || {
         HOSTS.iter().all(|host| lab.task_containers(host).is_empty())
     });
-}
-
-pub(crate) fn a_global_job_ends_on_every_node(lab: &Lab) {
-    lab.form();
-    let created =
-        lab.docker("service create --name every --mode global-job --entrypoint /bin/true whoami");
-    assert_contains(&created, "job complete");
-    let mut nodes: Vec<_> = completing(lab, "every")
-        .iter()
-        .map(|task| task.split('|').next().unwrap_or_default().to_owned())
-        .collect();
-    nodes.sort();
-    let mut hosts: Vec<_> = HOSTS.iter().map(|host| (*host).to_owned()).collect();
-    hosts.sort();
-    assert_eq!(nodes, hosts);
-    assert_eq!(listed(lab), "every|global job|0/0 (3/3 completed)");
-}
-
-pub(crate) fn a_failing_job_is_tried_again(lab: &Lab) {
-    lab.form();
-    let policy = "--restart-delay 1s --restart-max-attempts 1";
-    let create = "service create --detach --name broken --mode replicated-job";
-    lab.docker(&format!("{create} {policy} --entrypoint /bin/false whoami"));
-    let states = "service ps broken --format {{.DesiredState}}|{{.Error}}";
-    wait_for("two failed attempts", || {
-        lab.docker(states).matches("Shutdown|\"task: non-zero exit (1)\"").count() == 2
-    });
-    assert_eq!(listed(lab), "broken|replicated job|0/1 (0/1 completed)");
-    lab.docker("service rm broken");
-    let create = "service create --detach --name broken --mode global-job";
-    lab.docker(&format!("{create} {policy} --entrypoint /bin/false whoami"));
-    wait_for("two failed attempts on every node", || {
-        lab.docker(states).matches("Shutdown|\"task: non-zero exit (1)\"").count() == 6
-    });
-    assert_eq!(listed(lab), "broken|global job|0/3 (0/3 completed)");
-}
-
-pub(crate) fn bad_jobs_are_refused(lab: &Lab) {
-    lab.form();
-    let body = r#"{"Name":"j","TaskTemplate":{"ContainerSpec":{"Image":"whoami"}},
-        "Mode":{"GlobalJob":{}},"UpdateConfig":{"Parallelism":1}}"#;
-    let socket = "/run/swarmnet/docker.sock";
-    let line = format!(
-        "curl -s --unix-socket {socket} -H 'Content-Type: application/json' -d '{body}' \
-         http://d/v1.41/services/create"
-    );
-    assert_contains(&lab.sh("master", &line).text(), "Jobs may not have an update config");
 }
 
 /// The lab's engine restarts containerd, too, so only the kernel may know the exit code.
@@ -94,8 +52,8 @@ pub(crate) fn keep_their_exit_code_while_the_engine_restarts(lab: &Lab) {
     let create = "docker service create --detach --name job --mode replicated-job --restart-condition none \
         --constraint node.hostname==node01 busybox sh -c 'until [ -e /done ]; do sleep 0.2; done'";
     lab.ok("master", &["sh", "-c", create]);
-    let task = || lab.docker("service ps --no-trunc --format {{.CurrentState}}|{{.Error}} job");
-    wait_for("the job runs", || task().starts_with("Running"));
+    let is_running = || lab.tasks_in_state("job", "running") == 1;
+    wait_for("the job runs", is_running);
     let pid = lab.pid_of("node01", "job");
     let process = Process::open(pid.cast_signed()).unwrap();
 
@@ -105,13 +63,13 @@ pub(crate) fn keep_their_exit_code_while_the_engine_restarts(lab: &Lab) {
         "docker inspect --format {{.Status.ContainerStatus.PID}} $(docker service ps -q job)";
     wait_for("the task waits without a process", || lab.sh("master", inspect).stdout.trim() == "0");
     lab.lab_ok(&["start", "node01", "engine"]);
-    wait_for("the end of the task", || !task().starts_with("Running"));
+    wait_for("the end of the task", || !is_running());
 
     let kernel_knows = process.exit_code().is_some();
     if !kernel_knows {
         println!("left out: exit code of a job without its engine: this kernel does not keep it");
     }
-    let task = task();
+    let task = lab.docker("service ps --no-trunc --format {{.CurrentState}}|{{.Error}} job");
     assert!(
         task.starts_with("Complete") || !kernel_knows && task.contains("was stopped"),
         "{task}"

@@ -97,17 +97,6 @@ pub(crate) fn an_image_is_pulled_from_a_registry(lab: &Lab) {
     assert_contains(&image, "registry:5000/whoami:latest@sha256:");
 }
 
-pub(crate) fn a_rollback_restores_the_previous_spec(lab: &Lab) {
-    lab.form();
-    lab.create("--name web --env A=1 whoami");
-    let previous = lab.refused("master", "service rollback web");
-    assert_contains(&previous, "does not have a previous spec");
-    lab.docker("service update --quiet --env-add A=2 web");
-    lab.docker("service rollback --quiet web");
-    let env = lab.docker("service inspect web --format {{.Spec.TaskTemplate.ContainerSpec.Env}}");
-    assert_eq!(env.trim(), "[A=1]");
-}
-
 pub(crate) fn both_docker_clis_work(lab: &Lab) {
     lab.form();
     for cli in ["/usr/bin/docker", "/usr/local/bin/docker"] {

@@ -157,4 +157,16 @@ pub(crate) fn every_one_changes_what_it_names(lab: &Lab) {
         assert_eq!(shown(&set, path), Some(&wanted), "{flag}: {set}");
         assert_ne!(shown(&before, path), Some(&wanted), "{flag} has to change something");
     }
+    networks_are_added_and_removed(lab);
+}
+
+/// These flags take the name of a network, and the spec shows its id.
+fn networks_are_added_and_removed(lab: &Lab) {
+    const NETWORKS: &str = "/TaskTemplate/Networks";
+    let id = lab.docker("network create --driver overlay front");
+    let added = update(lab, ["--network-add=name=front,alias=shop"].into_iter());
+    let attachments = json!([{"Target": id.trim(), "Aliases": ["shop"]}]);
+    assert_eq!(shown(&added, NETWORKS), Some(&attachments));
+    let removed = update(lab, ["--network-rm=front"].into_iter());
+    assert_eq!(shown(&removed, NETWORKS), None);
 }
