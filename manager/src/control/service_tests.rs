@@ -1,5 +1,6 @@
 //! Tests of the changes and refusals of service calls.
 
+use swarmnet_model::JobStatus;
 use swarmnet_model::labels::compose;
 
 use super::*;
