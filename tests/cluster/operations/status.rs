@@ -118,9 +118,9 @@ fn assert_named(lab: &Lab, faults: &[Fault]) {
     // The hosts of a lab have a name server that is not there.
     let [(hosts, silent)] = usual.as_slice() else { panic!("{usual:?}") };
     assert!(hosts.contains("node01") && silent.contains("no name server"), "{usual:?}");
-    let findings = console::read(PAGE);
+    let page = console::read(PAGE);
     for Fault { make, mend, asked, host, says } in faults {
-        assert!(findings.contains(says), "{PAGE} lacks this message: {says}");
+        assert!(page.contains(says), "{PAGE} lacks this message: {says}");
         // New managers need a moment until they vote, and those that come back until they take commands.
         make.lines().for_each(|line| wait_for(line, || run(lab, line).ok()));
         let made_at = Instant::now();
