@@ -26,9 +26,7 @@ fn create(lab: &Lab, kind: &str, name: &str, text: &str) {
 fn read_everywhere(lab: &Lab, service: &str, path: &str) -> Vec<String> {
     let read = |host: &'static str| {
         let tasks = containers(lab, host, service).into_iter();
-        tasks.map(move |task| {
-            lab.lab(&["engine", host, "--", "exec", &task, "cat", path]).stdout.trim().to_owned()
-        })
+        tasks.map(move |task| lab.exec(host, &task, &["cat", path]).stdout.trim().to_owned())
     };
     HOSTS.into_iter().flat_map(read).collect()
 }
@@ -197,6 +195,8 @@ fn shows_nowhere(lab: &Lab) {
 
 /// Searches all memory that a process can write.
 fn remembers(pid: u32, text: &str) -> bool {
+    const EMPTY_PAGE: [u8; 4096] = [0; _];
+    let pattern = regex::bytes::Regex::new(&regex::escape(text)).unwrap();
     let maps = std::fs::read_to_string(format!("/proc/{pid}/maps")).unwrap();
     let memory = std::fs::File::open(format!("/proc/{pid}/mem")).unwrap();
     maps.lines().filter(|line| line.contains(" rw")).any(|line| {
@@ -205,7 +205,13 @@ fn remembers(pid: u32, text: &str) -> bool {
         let mut bytes = vec![0; usize::try_from(end - start).unwrap()];
         // A mapping may have gone since, or be one that nobody can read.
         let read = memory.read_at(&mut bytes, start).unwrap_or(0);
-        bytes[..read].windows(text.len()).any(|part| part == text.as_bytes())
+        // The allocator reserves gigabytes that it never uses, and a search without optimization is slow.
+        let pages = bytes[..read].chunks(EMPTY_PAGE.len()).enumerate();
+        pages.filter(|(_, page)| *page != EMPTY_PAGE).any(|(number, page)| {
+            // The text may end in the next page.
+            let first = number * EMPTY_PAGE.len();
+            pattern.is_match(&bytes[first..read.min(first + page.len() + text.len())])
+        })
     })
 }
 
@@ -265,15 +271,14 @@ pub(crate) fn that_change_roll_out_without_a_lost_request(lab: &Lab) {
     let took = started.elapsed();
     let rate = (answers() - before) as f32 / took.as_secs_f32();
     println!("  6 new texts after {:.1} s, at {rate:.0} requests/s", took.as_secs_f32());
-    let state = "service inspect files_web --format {{.UpdateStatus.State}}";
-    wait_for("the update's end", || lab.docker(state).trim() == "completed");
+    wait_for("the update's end", || lab.update_state("files_web") == "completed");
     let revision = "{{json .Spec.TaskTemplate.ContainerSpec.Labels}}";
     let inspect = ["docker", "service", "inspect", "files_web", "--format", revision];
     assert_contains(&lab.ok("master", &inspect), "\"swarmnet.config.files_site\":\"2\"");
 
     lab.docker("service rollback --detach files_web");
     wait_for("six tasks with the first text again", || all("one"));
-    wait_for("the rollback's end", || lab.docker(state).trim() == "rollback_completed");
+    wait_for("the rollback's end", || lab.update_state("files_web") == "rollback_completed");
     for client in clients {
         assert_lost_nothing(lab, client);
     }
@@ -294,7 +299,7 @@ pub(crate) fn are_rotated_by_one_update(lab: &Lab) {
         "service update --quiet --secret-rm key1 --secret-add source=key2,target=key rotated",
     );
     assert_eq!(read(), ["new"; 2]);
-    assert_eq!(lab.docker("service ps -q rotated").lines().count(), 4, "each task replaced once");
+    assert_eq!(lab.tasks("rotated").len(), 4, "each task replaced once");
     lab.docker("secret rm key1");
 
     // What a label makes immutable is refused in Docker's words.
@@ -318,9 +323,7 @@ pub(crate) fn can_be_executed(lab: &Lab) {
         let script = format!("--{kind} source={name},target=/start,mode=0555 busybox /start");
         lab.docker(&format!("service create --detach --name {name} {options} {script}"));
         wait_for("the script's line", || {
-            let errors =
-                lab.docker(&format!("service ps --no-trunc --format {{{{.Error}}}} {name}"));
-            assert_eq!(errors.trim(), "", "{name}");
+            assert_eq!(lab.task_errors(name), "", "{name}");
             lab.docker(&format!("service logs {name}")).contains("the script runs")
         });
     };
