@@ -1,7 +1,6 @@
 //! Labs that a table starts for itself, also with the last release as the peer.
 
 use std::ops::Deref;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use swarmnet_tests::harness::lab::{Lab, binaries};
@@ -49,9 +48,9 @@ impl Deref for OwnLab {
 
 impl Drop for OwnLab {
     fn drop(&mut self) {
-        // A panic on the way out of another one would end the program.
-        if catch_unwind(AssertUnwindSafe(|| self.0.stop())).is_err() {
-            eprintln!("the lab {} is left, remove it with: make clean-lab", self.0.name());
+        // After a failure, `Lab` keeps the logs first, and then goes down by itself.
+        if !std::thread::panicking() {
+            self.0.stop();
         }
     }
 }
