@@ -35,6 +35,7 @@ select_inputs() { # kind, pages that are inputs as well
             others="$NOT_TESTED|$MANUAL|$CASES|$HARNESS"
             pages=$(pages_named_in '' 'vagrant/*.sh')
             ;;
+        release-files) others="$NOT_TESTED|$CASES|$HARNESS|^vagrant/" ;;
         program) others="$NOT_TESTED|$MANUAL|$CASES|$HARNESS|^vagrant/" ;;
         ebpf) others="$NOT_TESTED|$MANUAL|$CASES|$HARNESS|^vagrant/|$ABOVE_EBPF" ;;
         *) refuse "no kind of stage is named $1" ;;

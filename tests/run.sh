@@ -273,7 +273,7 @@ release() {
     add_step 600 "fuzzing" fuzzing
     add_step 1300 "package" package_stage package test-package
     add_step 170 "reboots" package_stage package test-reboots
-    add_step 150 "release files" package_stage program release
+    add_step 150 "release files" package_stage release-files release
     # This stage comes last, because it gives the program of the other tiers an older version number.
     add_step 500 "setup" package_stage package test-setup
     run_steps

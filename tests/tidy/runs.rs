@@ -29,16 +29,16 @@ fn started(text: &str) -> Vec<&str> {
 
 #[test]
 fn a_change_repeats_only_the_stages_that_it_can_affect() {
-    let all = "sources cases unit package program ebpf";
+    let all = "sources cases unit package release-files program ebpf";
     let changes = [
         ("touch agent/src/lib.rs; git rm -q --cached ebpf/lib.c", ""),
         ("cp -r . ../other; cd ../other; rm -r target", ""),
-        ("echo x >>docs/tutorial.md", "sources"),
-        ("echo x >>docs/install.md", "sources package"),
-        ("echo x >>docs/cli.md", "sources unit"),
+        ("echo x >>docs/tutorial.md", "sources release-files"),
+        ("echo x >>docs/install.md", "sources package release-files"),
+        ("echo x >>docs/cli.md", "sources unit release-files"),
         ("echo x >>tests/cluster/mesh/paths.rs", "sources cases"),
         ("chmod +x vagrant/test.sh", "sources cases package"),
-        ("rm agent/src/lib.rs", "sources cases unit package program"),
+        ("rm agent/src/lib.rs", "sources cases unit package release-files program"),
         ("mkdir new; touch new/file", all),
         ("export SEED=7", all),
     ];
@@ -55,7 +55,7 @@ fn a_change_repeats_only_the_stages_that_it_can_affect() {
     assert_eq!(runs.len(), changes.len(), "{text}");
     for ((change, repeated), printed) in changes.into_iter().zip(runs) {
         assert_eq!(started(printed).join(" "), repeated, "{change}");
-        assert!(printed.contains("6 passed, 0 failed"), "{printed}");
+        assert!(printed.contains("7 passed, 0 failed"), "{printed}");
     }
 }
 

@@ -91,17 +91,28 @@ fn run_in_labs(batches: Vec<Batch>, labs: usize, results: &Mutex<Results>) {
 /// Runs batches in one lab.
 fn work<'a>(name: String, batches: impl Iterator<Item = Batch<'a>>, results: &Mutex<Results>) {
     let mut worker = Worker::new(name);
+    let mut last = None;
     for batch in batches {
         for run in batch {
+            last = Some(run);
             if !passes(&mut worker, run, results) && lab::is_kept() {
                 return;
             }
         }
         if batch.iter().any(Run::is_forming) {
-            worker.stop();
+            remove_lab(&mut worker, last, results);
         }
     }
-    worker.stop();
+    remove_lab(&mut worker, last, results);
+}
+
+/// A lab that does not go down fails its last case, so that the next run repeats this case.
+fn remove_lab(worker: &mut Worker, last: Option<&Run>, results: &Mutex<Results>) {
+    let started = Instant::now();
+    let outcome = worker.finish();
+    if let Some(run) = last.filter(|_| outcome.is_err()) {
+        results.lock().unwrap().record(&run.label(), &worker.name, started.elapsed(), &outcome);
+    }
 }
 
 /// Runs a case on a thread with the case's name, and notes start and result in the report.

@@ -58,8 +58,9 @@ impl Results {
     /// Prints the closing line of Rust's own test harness.
     pub(super) fn finish(self, ignored: usize) -> ExitCode {
         let Self { total, passed, failed } = self;
-        let result = if passed == total { PASSED } else { FAILED };
+        let has_passed = passed == total && failed == 0;
+        let result = if has_passed { PASSED } else { FAILED };
         println!("\ntest result: {result}. {passed} passed; {failed} failed; {ignored} ignored\n");
-        if passed == total { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 }

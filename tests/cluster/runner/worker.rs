@@ -70,6 +70,11 @@ impl Worker {
         Lab::on_engine(engine, &self.name, &[])
     }
 
+    /// Removes the lab; the error is the message of a panic.
+    pub(super) fn finish(&mut self) -> Result<(), String> {
+        catch_unwind(AssertUnwindSafe(|| self.stop())).map_err(message)
+    }
+
     pub(super) fn stop(&mut self) {
         if let Some((lab, _)) = self.lab.take() {
             lab.stop();
