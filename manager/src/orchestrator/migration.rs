@@ -1,8 +1,8 @@
 //! Pure: writes the records that stored services and tasks lack, so that no planner has to infer them.
 //!
 //! Releases before 0.5 and Docker Swarm have kept no records about a service's versions or a slot's earlier tasks.
-//! A leader derives them from the listed tasks before its orchestrator plans. A swarm that has all its records gets no
-//! entry, so its managers can still go back to the previous release.
+//! A leader derives them from the listed tasks before its orchestrator plans. The records of slots need a change that
+//! the previous release cannot read, so they wait for its last manager. A swarm with all its records gets no entry.
 
 use swarmnet_model::feature::Feature;
 use swarmnet_model::{Node, Service, Tables, Task, Timestamp, compat};
@@ -16,18 +16,27 @@ use crate::volumes::original_replicas;
 /// Migration during one leadership. Only objects from before it can lack records.
 #[derive(Default)]
 pub(crate) struct Migration {
-    is_done: bool,
+    has_service_records: bool,
+    has_slot_records: bool,
 }
 
 impl Migration {
     /// Returns the records to write; `None` if the orchestrator may plan.
     pub(crate) fn plan(&mut self, tables: &Tables, now: Timestamp) -> Option<Plan> {
-        if self.is_done || tables.nodes.values().any(|node| blocks_migration(node)) {
-            return None;
+        let mut changes = Vec::new();
+        if !self.has_service_records {
+            changes = of_services(tables);
+            self.has_service_records = changes.is_empty();
         }
-        let changes = changes(tables, now);
-        self.is_done = changes.is_empty();
-        (!self.is_done).then_some(Plan { changes, wake_at: None })
+        // The records of a slot rest on those of its service.
+        if self.has_service_records
+            && !self.has_slot_records
+            && !tables.nodes.values().any(|node| blocks_migration(node))
+        {
+            changes = of_slots(tables, now);
+            self.has_slot_records = changes.is_empty();
+        }
+        (!changes.is_empty()).then_some(Plan { changes, wake_at: None })
     }
 }
 
@@ -37,24 +46,26 @@ fn blocks_migration(node: &Node) -> bool {
     node.manager.is_some() && node.check_level().is_ok() && !node.supports(Feature::RecordMigration)
 }
 
-/// Returns the writes of all missing records.
-pub(crate) fn changes(tables: &Tables, now: Timestamp) -> Vec<Change> {
+fn of_services(tables: &Tables) -> Vec<Change> {
     let mut changes = Vec::from_iter(original_replicas::without_lost(tables));
     for service in tables.kept_services() {
         let recorded = compat::with_version_records(tables, service);
         if recorded.images != service.images || recorded.served != service.served {
-            changes.push(Change::RecordVersions {
-                id: service.id.clone(),
-                expected: service.version,
-                images: Box::new(recorded.images.clone()),
-                served: recorded.served,
-            });
+            let expected = service.spec_version;
+            changes.push(Change::UpdateService { service: Box::new(recorded), expected });
         }
+    }
+    changes
+}
+
+fn of_slots(tables: &Tables, now: Timestamp) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for service in tables.kept_services() {
         let slots = slot::group(service, tables.tasks.of(&service.id));
         let mut unrecorded = slots.values().filter(|slot| lacks_records(slot)).peekable();
         if unrecorded.peek().is_some() {
-            let version = VersionFacts::of(tables, &recorded, now);
-            changes.extend(unrecorded.map(|slot| record_slot(tables, &recorded, &version, slot)));
+            let version = VersionFacts::of(tables, service, now);
+            changes.extend(unrecorded.map(|slot| record_slot(tables, service, &version, slot)));
         }
     }
     changes

@@ -41,7 +41,7 @@ fn used_up_restarts_are_counted_once_and_no_time_changes() {
 }
 
 #[test]
-fn only_a_manager_of_the_previous_release_delays_the_migration() {
+fn only_a_manager_of_the_previous_release_delays_the_records_of_slots() {
     for (other, migrates) in [
         ("manager level=38", false),
         ("level=38", true),
@@ -70,34 +70,21 @@ fn a_swarm_with_all_records_gets_no_entry() {
     for step in steps {
         step(&mut world);
         orchestrator::tests::simulation::run(&mut world, |world| {
-            assert_eq!(changes(&world.tables, world.now), []);
+            assert_eq!(Migration::default().plan(&world.tables, world.now), None);
         });
-        assert_eq!(changes(&world.tables, world.now), []);
+        assert_eq!(Migration::default().plan(&world.tables, world.now), None);
     }
 }
 
 #[test]
-fn a_rollback_that_only_the_status_shows_counts_as_served() {
-    let mut world = World::given("node n1 manager\nservice web");
+fn a_rollback_that_only_the_status_shows_is_recorded_beside_the_previous_release() {
+    let mut world = World::given("node n1 manager\nnode n2 manager level=38\nservice web");
     world.update_image("web", "httpd");
     world.roll_back("web");
     world.edit("web", |service| service.served = ServedVersions::default());
     world.migrate();
     assert_eq!(web(&world).served.current, Served::Since(Timestamp::UNSET));
-    assert_eq!(changes(&world.tables, world.now), []);
-}
-
-#[test]
-fn records_for_a_service_that_has_changed_are_skipped() {
-    let mut world = World::given("node n1 manager\nservice web");
-    world.update_image("web", "httpd");
-    world.edit("web", |service| service.served = ServedVersions::default());
-    let planned = changes(&world.tables, world.now);
-    assert_eq!(planned.len(), 1);
-    world.update_image("web", "caddy");
-    let updated = web(&world).clone();
-    world.write(planned);
-    assert_eq!(*web(&world), updated);
+    assert_eq!(Migration::default().plan(&world.tables, world.now), None);
 }
 
 #[test]

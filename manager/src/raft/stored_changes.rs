@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::service::served::ServedVersions;
 use swarmnet_model::{
     CallId, DesiredState, RecentCalls, Reply, Role, SlotRecord, Tables, Timestamp,
 };
@@ -74,12 +73,6 @@ pub(super) fn every_change() -> Vec<Change> {
             data: file_object().revisions.into_values().next(),
         },
         Change::RemoveFileObject { id: file_object().id },
-        Change::RecordVersions {
-            id: service().id,
-            expected: VERSION,
-            images: Box::default(),
-            served: ServedVersions::default(),
-        },
         Change::RecordSlot { id: task().id, history: Box::default(), record: Some(slot_record()) },
     ]
 }

@@ -11,8 +11,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use swarmnet_model::labels::NetworkLabels;
 use swarmnet_model::node::ManagerMember;
-use swarmnet_model::service::served::ServedVersions;
-use swarmnet_model::task::image_content::ServiceImages;
 use swarmnet_model::task::slot_history::SlotHistory;
 use swarmnet_model::{
     AttachedContainer, Attachment, CallId, Cluster, DesiredState, FileData, FileObject,
@@ -222,13 +220,6 @@ pub enum Change {
         id: FileObjectId,
     },
 
-    /// Gives a stored service the records about its versions. Skipped unless `expected` is the service's version.
-    RecordVersions {
-        id: ServiceId,
-        expected: Version,
-        images: Box<ServiceImages>,
-        served: ServedVersions,
-    },
     /// Gives a stored task the records about its predecessors. Skipped if the task has them.
     RecordSlot {
         id: TaskId,

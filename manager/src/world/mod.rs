@@ -147,7 +147,10 @@ impl World {
 
     /// Writes the records that the given services and tasks lack, as a new leader does.
     pub(crate) fn migrate(&mut self) {
-        self.write(crate::orchestrator::migration::changes(&self.tables, self.now));
+        let mut migration = crate::orchestrator::migration::Migration::default();
+        while let Some(plan) = migration.plan(&self.tables, self.now) {
+            self.write(plan.changes);
+        }
     }
 
     /// Updates the image of a service, as an update call does.

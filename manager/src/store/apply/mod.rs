@@ -6,7 +6,6 @@
 mod attached;
 mod cluster;
 mod file_object;
-mod migration;
 mod network;
 mod node;
 mod service;
@@ -134,9 +133,6 @@ impl TableWriter<'_> {
                 return self.update_file_object(id, *expected, labels, data.as_ref());
             }
             Change::RemoveFileObject { id } => return self.remove_file_object(id),
-            Change::RecordVersions { id, expected, images, served } => {
-                self.record_versions(id, *expected, images, *served);
-            }
             Change::RecordSlot { id, history, record } => {
                 self.record_slot(id, history, record.as_ref())
             }

@@ -1,8 +1,9 @@
 //! Pure: writes of tasks. A task's state never goes back, and its node never changes once set.
 
+use swarmnet_model::task::slot_history::SlotHistory;
 use swarmnet_model::{
-    Attachment, DesiredState, GenericResource, NodeId, PublishedPort, Task, TaskId, TaskReason,
-    TaskState, TaskStatus, compat,
+    Attachment, DesiredState, GenericResource, NodeId, PublishedPort, SlotRecord, Task, TaskId,
+    TaskReason, TaskState, TaskStatus, compat,
 };
 
 use super::{TableWriter, VersionedObject, exists, missing};
@@ -29,6 +30,25 @@ impl TableWriter<'_> {
         task.stamp(self.version, self.now);
         self.tables.tasks.insert(task);
         Ok(())
+    }
+
+    /// Keeps `updated_at`, from which timers count.
+    pub(super) fn record_slot(
+        &mut self,
+        id: &TaskId,
+        history: &SlotHistory,
+        record: Option<&SlotRecord>,
+    ) {
+        let Some(present) =
+            self.tables.tasks.get(id).filter(|task| task.slot_facts.history.is_none())
+        else {
+            return;
+        };
+        let mut recorded = Task::clone(present);
+        recorded.version = self.version;
+        recorded.slot_facts.history = Some(history.clone());
+        recorded.slot_facts.record = record.cloned();
+        self.tables.tasks.insert(recorded);
     }
 
     /// Also skipped if a standalone container has taken an address since the planning.
