@@ -85,13 +85,7 @@ fn read(file: &Path) -> anyhow::Result<String> {
     };
     let length = read.with_context(|| format!("reading {}", file.display()))?;
     ensure!(length < BAN_LIST_BYTES_MAX, "a list must be smaller than {BAN_LIST_BYTES_MAX} bytes");
-    let text = encoding::decode(&bytes);
-    // After `echo … >>FILE`, the new lines of a UTF-16 file are letters of its last line, which may be a comment.
-    ensure!(
-        text.ends_with('\n') || !bytes.ends_with(b"\n"),
-        "line {}: text in another encoding follows UTF-16: save the file as UTF-8",
-        text.lines().count()
-    );
+    let text = encoding::decode(&bytes)?;
     // An empty text removes all bans, and a file with only a byte order mark gives one too. The daemon refuses
     // any other text without entries.
     ensure!(!text.is_empty() || file == Path::new("/dev/null"), EMPTY_LIST);
@@ -106,6 +100,7 @@ mod tests {
     use swarmnet_model::spelling::{INVALID_CHARACTER, ZERO_BYTE};
 
     use super::*;
+    use crate::encoding::DAMAGED_UTF_16;
 
     const LIST: &str = "; Büro – 5 €\r\n192.0.2.1 # Süd\r\n192.0.2.2\r\n";
 
@@ -143,7 +138,6 @@ mod tests {
 
     #[test]
     fn an_unreadable_list_is_refused_with_the_line_and_the_cause() {
-        const APPENDED: &str = "text in another encoding follows UTF-16: save the file as UTF-8";
         let little = utf16(u16::to_le_bytes);
         let big = utf16(u16::to_be_bytes);
         for (bytes, line, cause) in [
@@ -151,9 +145,10 @@ mod tests {
             (&big[2..], 1, ZERO_BYTE),
             (b"\xff\xfe\0\0#\0\0\0", 1, ZERO_BYTE),
             (b"192.0.2.1\n# appended\0 \0", 2, ZERO_BYTE),
-            (&little[..little.len() - 5], 3, INVALID_CHARACTER),
+            (&little[..little.len() - 5], 3, DAMAGED_UTF_16),
+            (&little[..9], 1, DAMAGED_UTF_16),
             (b"192.0.2.1\n192.0.2.0\x96192.0.2.9\n", 2, INVALID_CHARACTER),
-            (b"\xff\xfe:\0:\x001\0\n\0#\0\n192.0.2.1\n", 2, APPENDED),
+            (b"\xff\xfe:\0:\x001\0\n\0#\0\n192.0.2.1\n", 2, DAMAGED_UTF_16),
         ] {
             assert_eq!(banned(bytes), Err(format!("line {line}: {cause}")), "{bytes:?}");
         }

@@ -413,7 +413,14 @@ fn read_file(named: Option<&Path>) -> Result<FileOptions, ConfigError> {
     let named = named.filter(|path| !path.as_os_str().is_empty());
     let path = named.unwrap_or(Path::new(DEFAULT_FILE));
     match fs::read(path) {
-        Ok(bytes) => FileOptions::parse(path, &encoding::decode(&bytes)),
+        Ok(bytes) => {
+            let text = encoding::decode(&bytes).map_err(|damaged| ConfigError::Encoding {
+                path: path.to_owned(),
+                line: damaged.line,
+                reason: encoding::DAMAGED_UTF_16,
+            })?;
+            FileOptions::parse(path, &text)
+        }
         Err(error) if named.is_none() && error.kind() == io::ErrorKind::NotFound => {
             Ok(FileOptions::default())
         }
@@ -599,12 +606,23 @@ mod tests {
     }
 
     #[test]
+    fn options_that_were_appended_to_a_comment_in_utf_16_are_refused() {
+        let utf16 = "\u{feff}log = info\r\n# end".encode_utf16().flat_map(u16::to_le_bytes);
+        for appended in ["\nclosed-ports = 22\n", "\r\nclosed-ports = 22\n"] {
+            let saved = tempfile::NamedTempFile::new().unwrap();
+            fs::write(&saved, Vec::from_iter(utf16.clone().chain(appended.bytes()))).unwrap();
+            let error = read_file(Some(saved.path())).unwrap_err().to_string();
+            assert!(error.ends_with(&format!("line 2: {}", encoding::DAMAGED_UTF_16)), "{error}");
+        }
+    }
+
+    #[test]
     fn a_comment_in_windows_1252_changes_no_value() {
         for bytes in [
             b"# \xfc = \xe9\nstate-dir = \"/m\xc3\xbcller\" # caf\xe9\n".as_slice(),
             b"# \xfc = \xe9\nstate-dir = /m\xc3\xbcller # caf\xe9\n",
         ] {
-            let options = file(&encoding::decode(bytes)).unwrap();
+            let options = file(&encoding::decode(bytes).unwrap()).unwrap();
             assert_eq!(options.get("state-dir").unwrap(), "/müller");
         }
     }
@@ -616,7 +634,7 @@ mod tests {
             (b"log = a # b\r\n\r\nstate-dir = /m\xfcller\r\n", 3, spelling::INVALID_CHARACTER),
             (b"#\0\n\0l\0o\0g\0=\0a\0", 1, spelling::ZERO_BYTE),
         ] {
-            let error = file(&encoding::decode(bytes)).unwrap_err().to_string();
+            let error = file(&encoding::decode(bytes).unwrap()).unwrap_err().to_string();
             assert_eq!(error, format!("/etc/s.toml, line {line}: {reason}"));
         }
     }
