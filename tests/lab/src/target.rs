@@ -82,10 +82,8 @@ fn act_on_host(lab: &Lab, spec: &Spec, host: &Host, action: Action) -> Result<()
         Action::Stop => {
             if host.role == Role::Node {
                 // As in the systemd units, a failure does not hold the shutdown up.
-                // Releases before 0.4 do the same without the option.
-                let hand_over =
-                    "swarmnet port hand-over --shutdown; [ $? != 2 ] || swarmnet port hand-over";
-                let _refusal = exec::inside(lab, name, &["sh", "-c", hand_over]).output();
+                let hand_over = ["swarmnet", "port", "hand-over", "--shutdown"];
+                let _refusal = exec::inside(lab, name, &hand_over).output();
             }
             // The engine first: while it ends, it calls the daemon's plugin for each container.
             for service in [Service::Engine, Service::Daemon, Service::Registry] {
