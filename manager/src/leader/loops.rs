@@ -37,8 +37,8 @@ pub(crate) fn leader_tasks(
             move |tables: &Tables, _, _| manager_address::plan(tables, &id, &addr)
         }),
         LeaderTask::new("dispatcher", move |store, cancel| {
-            let ((open, requests), own) = (inbox.open(), own.clone());
-            let known = (own, Arc::clone(&probe));
+            let (open, requests) = inbox.open();
+            let known = (own.clone(), Arc::clone(&probe));
             async move {
                 dispatcher::run::run(known, store, requests, Box::new(OsIds), cancel).await;
                 drop(open);

@@ -29,7 +29,7 @@ pub(crate) fn shows_the_swarm(lab: &Lab) {
 
     let visits = "while curl -s -m 1 -o /dev/null http://10.20.20.110:8090/; do sleep 0.2; done";
     let mut client = lab.spawn("node02", &["timeout", "300", "sh", "-c", visits]);
-    let host = HOSTS.into_iter().find(|it| lab.docker("service ps web").contains(it)).unwrap();
+    let host = HOSTS.into_iter().find(|host| lab.docker("service ps web").contains(host)).unwrap();
     let _open =
         clients::Client::in_task(lab, host, "web", &format!("{}:80", lab.vip("web"))).connect(1);
     let read = run_browser(lab, &["small-swarm"]);
