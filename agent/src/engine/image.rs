@@ -1,5 +1,7 @@
 //! Pure: splits image references for the engine's pull call, and recognises digests.
 
+use swarmnet_docker_client::objects::Image;
+
 /// Name and tag for a pull.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PullReference {
@@ -28,6 +30,11 @@ pub fn pull_reference(image: &str) -> PullReference {
 /// True if the reference has a digest.
 pub fn is_pinned(image: &str) -> bool {
     image.contains('@')
+}
+
+/// True for a named image in containerd's store, whose id is the digest of each of its names.
+pub(crate) fn is_in_containerd(image: &Image) -> bool {
+    image.repo_digests.iter().any(|reference| reference.ends_with(&image.id))
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Removes the second names that `task_images.rs` gives to images, once no container and no version of a service needs
-//! them. The engine deletes an image with its last name.
+//! them. The engine deletes an image with its last name. Also restores the names that a prune takes from images in use.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::service::image_name::held_digest;
+use swarmnet_model::service::image_name::{held_digest, is_held};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -13,7 +13,7 @@ use tracing::{debug, info, warn};
 
 use super::image_cleanup::{CheckError, IMAGES_PER_CHECK, ImageCleanupConfig, named_images};
 use crate::engine::EngineError;
-use crate::engine::image_store::ImageStore;
+use crate::engine::image_store::{ImageEvent, ImageStore};
 use crate::managers::KnownManagers;
 use crate::managers::received_view::ReceivedView;
 
@@ -35,7 +35,11 @@ impl HeldImages {
         managers: Arc<KnownManagers>,
         stop: CancellationToken,
     ) {
-        stop.run_until_cancelled(self.follow(views, &managers)).await;
+        tokio::select! {
+            () = self.follow(views, &managers) => {}
+            () = self.protect() => {}
+            () = stop.cancelled() => {}
+        }
     }
 
     /// Removes all names, for a node that leaves its swarm.
@@ -43,8 +47,33 @@ impl HeldImages {
         match self.store.held().await {
             Ok(held) => self.release(held.keys()).await,
             Err(error) => {
-                warn!(%error, "cannot list the images that were held for a rollback; remove their names below swarmnet.invalid/held with `docker rmi NAME`")
+                warn!(%error, "cannot list the images that were held for a rollback; remove the names that contain swarmnet.invalid/held with `docker rmi NAME`")
             }
+        }
+    }
+
+    async fn protect(&self) {
+        loop {
+            if let Err(error) = self.store.rename_held().await {
+                debug!(%error, "failed to rename the held images");
+            } else if let Err(error) = self.store.events("untag", |event| self.restore(event)).await
+            {
+                debug!(%error, "failed to watch the names of held images");
+            }
+            sleep(self.period).await;
+        }
+    }
+
+    /// Restores a held name of an image in use, which the next build would otherwise delete from containerd's store.
+    /// Never acts on the classic store, where a name that returns during a prune would cost the user's tag.
+    async fn restore(&self, event: ImageEvent) -> Result<(), EngineError> {
+        if !is_held(&event.name) || !self.store.used().await?.contains(&event.image) {
+            return Ok(());
+        }
+        match self.store.tag(&event.image, &event.name).await {
+            // The name was the image's last.
+            Err(EngineError::Missing { .. }) => Ok(()),
+            result => result,
         }
     }
 

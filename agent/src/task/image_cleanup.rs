@@ -148,7 +148,8 @@ impl ImageCleanup {
 
     async fn follow_pulls(&self) {
         while self.record.watch().wait_for(|pulled| !pulled.is_empty()).await.is_ok() {
-            if let Err(error) = self.store.pulls(|image, at| self.leave_to_user(image, at)).await {
+            let pulls = self.store.events("pull", |pull| self.leave_to_user(pull.image, pull.at));
+            if let Err(error) = pulls.await {
                 debug!(%error, "failed to watch image pulls by users");
             }
             sleep(POLL_INTERVAL).await;

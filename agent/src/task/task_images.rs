@@ -3,7 +3,7 @@
 //! ```text
 //!   pushed tag          the content that the managers name; fetched from another node, never from a registry
 //!   rolled back tag     the digest that ran before; pulled by that digest
-//!   any other name      pulled as in Docker
+//!   any other name      pulled as in Docker; if missing and not pullable, what the slot ran last on this node
 //! ```
 //!
 //! The container of a pushed tag gets the name from the spec while that name means the right content, because users
@@ -20,7 +20,7 @@ use swarmnet_docker_client::objects::Image;
 use swarmnet_model::Task;
 use swarmnet_model::node::constraint::architecture;
 use swarmnet_model::service::image_name::{
-    digest_for, held_name, is_immutable, is_sha256, kept_name,
+    SORTS_FIRST, digest_for, held_name, is_immutable, is_sha256, kept_name,
 };
 use swarmnet_model::template::TemplateContext;
 use tonic::Code;
@@ -31,6 +31,7 @@ use super::image_fetch::ImageFetcher;
 use super::images::{ImagePuller, Logins};
 use super::shared_pulls::SharedPulls;
 use crate::engine::container::ContainerRequest;
+use crate::engine::image::is_in_containerd;
 use crate::engine::{Engine, EngineError};
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -131,18 +132,59 @@ impl TaskImages {
                 let digest = &report.digest;
                 let ran_here = report.nodes.contains(context.node_id);
                 let local = self.earlier(task, digest, ran_here, logins).await?;
-                self.hold(&local.id, &held_name(image, digest)).await?;
-                resolved.prescribed.insert(image.to_owned(), local);
-                resolved.digest = Some(digest.clone());
+                self.prescribe(image, digest, local, &mut resolved).await?;
+            } else if image == main_image {
+                self.follow_tag(context, logins, &mut resolved).await?;
             } else {
                 let logins = logins.for_image(image, main_image);
                 resolved.warnings.extend(self.puller.ensure(image, &logins).await?);
-                if image == main_image {
-                    resolved.digest = self.hold_tag(image).await?;
-                }
             }
         }
         Ok(resolved)
+    }
+
+    /// Pulls the container's image. If its tag is gone and cannot be pulled, uses what the slot has run here before.
+    async fn follow_tag(
+        &self,
+        context: &TemplateContext<'_>,
+        logins: &Logins,
+        resolved: &mut ResolvedImages,
+    ) -> Result<(), EngineError> {
+        let image = &context.task.spec.container.image;
+        match self.puller.ensure(image, logins).await {
+            Ok(warning) => {
+                resolved.warnings.extend(warning);
+                resolved.digest = self.hold_tag(image).await?;
+                Ok(())
+            }
+            Err(error) if error.is_temporary() => Err(error),
+            Err(error) => {
+                let Some(digest) = last_digest(context) else { return Err(error) };
+                let Some(local) = self.find_digest(image, digest, true).await? else {
+                    return Err(error);
+                };
+                resolved.warnings.push(format!(
+                    "image {image} is missing, so the task runs its previous image: {error}"
+                ));
+                self.prescribe(image, digest, local, resolved).await
+            }
+        }
+    }
+
+    /// Makes the container run an image that its tag has meant earlier.
+    async fn prescribe(
+        &self,
+        image: &str,
+        digest: &str,
+        local: LocalImage,
+        resolved: &mut ResolvedImages,
+    ) -> Result<(), EngineError> {
+        if let Some(found) = self.engine.image(&local.name).await? {
+            self.hold(&found, held_name(image, digest)).await?;
+        }
+        resolved.prescribed.insert(image.to_owned(), local);
+        resolved.digest = Some(digest.to_owned());
+        Ok(())
     }
 
     /// Checks that no push, pull or build has moved a name since it was resolved.
@@ -166,16 +208,18 @@ impl TaskImages {
         if !is_sha256(digest) {
             return Ok(None);
         }
-        self.hold(&found.id, &held_name(image, digest)).await?;
+        self.hold(&found, held_name(image, digest)).await?;
         Ok(Some(digest.to_owned()))
     }
 
     /// Gives an image its second name. The task also runs if the engine refuses that.
-    async fn hold(&self, id: &str, name: &str) -> Result<(), EngineError> {
-        if self.find(&[name], |found| found.id == id).await?.is_some() {
+    async fn hold(&self, image: &Image, name: String) -> Result<(), EngineError> {
+        // containerd's store lists each name in `RepoDigests`, where scripts expect the user's name first.
+        let name = if is_in_containerd(image) { name } else { format!("{SORTS_FIRST}{name}") };
+        if image.repo_tags.contains(&name) {
             return Ok(());
         }
-        match self.engine.tag_image(id, name).await {
+        match self.engine.tag_image(&image.id, &name).await {
             Err(error) if !error.is_temporary() => {
                 warn!(name, %error, "cannot give an image a second name; a rollback may not find it");
                 Ok(())
@@ -215,29 +259,43 @@ impl TaskImages {
         logins: &Logins,
     ) -> Result<LocalImage, ImageError> {
         let image = &task.spec.container.image;
+        if let Some(local) = self.find_digest(image, digest, ran_here).await? {
+            return Ok(local);
+        }
         let pinned = format!("{image}@{digest}");
-        // A digest from another node counts only within the repository. As an id, it could name any image here.
-        let is_in_repository = |found: &Image| {
-            found.repo_digests.iter().any(|reference| digest_for(image, reference) == Some(digest))
-        };
-        if let Some(local) = self.find(&[&pinned], is_in_repository).await? {
-            return Ok(local);
-        }
-        let names: &[&str] = if ran_here { &[image, digest] } else { &[image] };
-        if let Some(local) = self.find(names, |found| found.id == digest).await? {
-            return Ok(local);
-        }
-        if ran_here && let Some(local) = self.find(&[&held_name(image, digest)], |_| true).await? {
-            return Ok(local);
-        }
         let failure = |error| ImageError::Rollback {
             image: pinned.clone(),
             service: task.service_name.clone(),
             error,
         };
         self.puller.ensure(&pinned, logins).await.map_err(failure)?;
-        let pulled = self.find(&[&pinned], is_in_repository).await?;
+        let pulled = self.find_digest(image, digest, ran_here).await?;
         pulled.ok_or_else(|| failure(EngineError::Missing { message: "no such image".to_owned() }))
+    }
+
+    /// Finds the image for which a task has reported `digest`.
+    async fn find_digest(
+        &self,
+        image: &str,
+        digest: &str,
+        ran_here: bool,
+    ) -> Result<Option<LocalImage>, EngineError> {
+        let pinned = format!("{image}@{digest}");
+        // A digest from another node counts only within the repository. As an id, it could name any image here.
+        let is_in_repository = |found: &Image| {
+            found.repo_digests.iter().any(|reference| digest_for(image, reference) == Some(digest))
+        };
+        if let Some(local) = self.find(&[&pinned], is_in_repository).await? {
+            return Ok(Some(local));
+        }
+        let names: &[&str] = if ran_here { &[image, digest] } else { &[image] };
+        let local = self.find(names, |found| found.id == digest).await?;
+        if local.is_some() || !ran_here {
+            return Ok(local);
+        }
+        let held = held_name(image, digest);
+        let classic = format!("{SORTS_FIRST}{held}");
+        self.find(&[&classic, &held], |_| true).await
     }
 
     async fn find(
@@ -252,6 +310,13 @@ impl TaskImages {
         }
         Ok(None)
     }
+}
+
+/// Returns what the predecessors of a task have last found behind its tag on this node.
+fn last_digest<'t>(context: &TemplateContext<'t>) -> Option<&'t str> {
+    let used = context.task.slot_facts.history.as_ref()?.images.as_ref()?;
+    let (_, digest) = used.digests.iter().find(|(node, _)| node == context.node_id)?;
+    Some(digest.as_str())
 }
 
 #[cfg(test)]

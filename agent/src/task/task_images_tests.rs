@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use serde_json::json;
 use swarmnet_docker_client::objects::Image;
-use swarmnet_model::service::image_name::{held_name, kept_name};
+use swarmnet_model::service::image_name::{SORTS_FIRST, held_name, kept_name};
 use swarmnet_model::task::image_content::{ContentIds, ImageContent, ReportedImage};
+use swarmnet_model::task::slot_history::{SlotHistory, UsedImages};
 use swarmnet_model::{DesiredState, NodeId, SecretText, TaskState};
 
 use super::fake_node::{node, web};
@@ -111,13 +112,38 @@ async fn a_missing_rollback_image_rejects_the_task() {
 
 #[tokio::test(start_paused = true)]
 async fn the_image_of_a_tag_gets_a_second_name() {
-    let engine = new_engine();
-    let node = node(&engine);
-    node.tell([web(1, DesiredState::Running)], true);
-    node.reaches_one_of(1, &[TaskState::Running]).await;
-    node.end().await;
-    let held = engine.image(&held_name("nginx", &digest("b"))).await.unwrap();
-    assert_eq!(held.map(|image| image.id), Some(digest("b")));
+    let in_containerd = vec![format!("nginx@{}", digest("b"))];
+    for (repo_digests, prefix) in [(Vec::new(), SORTS_FIRST), (in_containerd, "")] {
+        let engine = new_engine();
+        engine.put_image("nginx", Image { repo_digests, ..image("b") });
+        let node = node(&engine);
+        node.tell([web(1, DesiredState::Running)], true);
+        node.reaches_one_of(1, &[TaskState::Running]).await;
+        node.end().await;
+        let name = format!("{prefix}{}", held_name("nginx", &digest("b")));
+        let held = engine.image(&name).await.unwrap();
+        assert_eq!(held.map(|image| image.id), Some(digest("b")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_without_its_tag_runs_what_its_slot_has_run_on_this_node() {
+    let held = format!("{SORTS_FIRST}{}", held_name("nginx", &digest("a")));
+    for (reporter, expected) in [("n1", Some(held.clone())), ("n2", None)] {
+        let engine = new_engine();
+        engine.set_pull("nginx", false, Some("pull access denied"));
+        engine.put_image(&held, image("c"));
+        let digests = vec![(NodeId::from_text(reporter), digest("a"))];
+        let images = Some(UsedImages { digests, ..UsedImages::default() });
+        let mut assigned = web(1, DesiredState::Running);
+        Arc::make_mut(&mut assigned.task).slot_facts.history =
+            Some(SlotHistory { images, ..SlotHistory::default() });
+        let node = node(&engine);
+        node.tell([assigned], true);
+        node.reaches_one_of(1, &[TaskState::Running, TaskState::Rejected]).await;
+        node.end().await;
+        assert_eq!(engine.last_container_image(), expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]

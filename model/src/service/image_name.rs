@@ -82,15 +82,23 @@ pub fn kept_name(image: &str, content: &str) -> String {
 
 /// Start of the names under which a node holds the images that its tasks have run.
 pub const HELD_PREFIX: &str = "swarmnet.invalid/held/";
+/// Precedes a held name in the classic image store. There, `docker image prune --all` removes the names of an image
+/// in alphabetical order, and leaves only the last one to a container. That must be the user's tag.
+pub const SORTS_FIRST: &str = "0.";
+
+pub fn is_held(name: &str) -> bool {
+    name.trim_start_matches(SORTS_FIRST).starts_with(HELD_PREFIX)
+}
 
 /// Returns the name under which a node holds the image that a tag has meant. `digest` is what its task reports.
 pub fn held_name(image: &str, digest: &str) -> String {
     format!("{HELD_PREFIX}{}:{}", base_name(image), digest.trim_start_matches("sha256:"))
 }
 
-/// Returns the digest in a name from [`held_name`].
+/// Returns the digest in a held name of either image store.
 pub fn held_digest(name: &str) -> Option<String> {
-    let (_, digits) = name.strip_prefix(HELD_PREFIX)?.split_once(':')?;
+    let (_, digits) =
+        name.trim_start_matches(SORTS_FIRST).strip_prefix(HELD_PREFIX)?.split_once(':')?;
     Some(format!("sha256:{digits}")).filter(|digest| is_sha256(digest))
 }
 
@@ -107,6 +115,18 @@ pub fn base_name(image: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn held_names_of_both_stores_are_read() {
+        let digest = format!("sha256:{}", "a".repeat(64));
+        let name = held_name("team/app:1", &digest);
+        let classic = format!("{SORTS_FIRST}{name}");
+        assert!(classic < canonical("10.0.0.1:5000/app") && classic < canonical("app"));
+        for name in [name, classic] {
+            assert!(is_held(&name));
+            assert_eq!(held_digest(&name).as_ref(), Some(&digest));
+        }
+    }
 
     #[test]
     fn spellings_of_an_image_have_one_form() {

@@ -72,7 +72,7 @@ pub(crate) fn find_the_image_after_a_rebuild(lab: &Lab) {
     // With containerd's store, the engine fails to list its images while it deletes one.
     let held = || {
         let list =
-            ["engine", "master", "--", "images", "swarmnet.invalid/held/own", "--format={{.Tag}}"];
+            ["engine", "master", "--", "images", "*swarmnet.invalid/held/own", "--format={{.Tag}}"];
         Some(lab.lab(&list)).filter(Ran::ok).map(|ran| ran.stdout)
     };
     let await_version = |version: &str| {
@@ -105,6 +105,25 @@ pub(crate) fn find_the_image_after_a_rebuild(lab: &Lab) {
     }
     lab.docker("service rm app");
     await_state(lab, "the release of all images", || held().is_some_and(|tags| tags.is_empty()));
+
+    println!("a prune leaves the tag, and a restart does not need it");
+    lab.create(
+        "--name app --no-resolve-image --constraint node.hostname==master --stop-signal KILL \
+         --restart-delay 1s own sleep 100000",
+    );
+    let held_before = held().unwrap();
+    engine(lab, "master", "image prune --all --force");
+    let digests = engine(lab, "master", "image inspect --format={{.RepoDigests}} own");
+    // Only containerd's store has a digest for a built image.
+    if digests.contains("own@") {
+        await_state(lab, "the restored name", || held().is_some_and(|tags| tags == held_before));
+    } else {
+        engine(lab, "master", "tag own spare");
+    }
+    engine(lab, "master", "rmi own");
+    let killed = engine(lab, "master", "ps --quiet --filter name=app.1");
+    engine(lab, "master", &format!("kill {}", killed.trim()));
+    await_version("4");
 }
 
 /// The last release begins three updates. Their first new tasks crash under this version, or keep running.
