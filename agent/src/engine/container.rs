@@ -32,6 +32,9 @@ use super::host_access::with_labels;
 use super::mounts::{MountError, mounts};
 use crate::wiring::{TaskNetwork, TaskNetworks};
 
+/// Log options of a task whose logging nobody has configured: 100 MB, as with the engine's driver `local`.
+const LOG_ROTATION: [(&str, &str); 2] = [("max-size", "20m"), ("max-file", "5")];
+
 /// Request to create a container.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ContainerRequest {
@@ -138,6 +141,15 @@ impl ContainerRequest {
             self.body.host_config.iter_mut().flat_map(|config| config.mounts.iter_mut().flatten());
         let mounted = mounts.filter(|mount| mount.typ == Some(MountType::IMAGE));
         mounted.filter_map(|mount| mount.source.as_mut()).chain(self.body.image.as_mut())
+    }
+
+    /// Makes the engine's default driver rotate the log, unless the request has a driver or log options.
+    pub(crate) fn rotate_log(&mut self) {
+        let log = self.body.host_config.get_or_insert_default().log_config.get_or_insert_default();
+        let options = log.config.get_or_insert_default();
+        if log.typ.is_none() && options.is_empty() {
+            options.extend(LOG_ROTATION.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        }
     }
 
     /// Fills in the variables that read secrets.

@@ -37,6 +37,7 @@ use super::{
     ContainerFacts, Engine, EngineError, EngineNetwork, EngineVolume, LogBytes,
     StandaloneContainer, legacy_plugins, unsupported,
 };
+use crate::etc_files::engine_dns::EngineDns;
 use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
 
 /// Deadline for reads, which the engine answers at once unless hanging.
@@ -210,7 +211,9 @@ impl Engine for DockerEngine {
         };
         let managed = self.managed_plugins().await;
         let sockets = legacy_plugins::names();
-        Ok(engine_facts(&info, &ExtraFacts { has_bridge, managed, sockets }))
+        let settings = EngineDns::default();
+        let has_default_logging = settings.has_default_logging(&settings.command_line());
+        Ok(engine_facts(&info, &ExtraFacts { has_bridge, has_default_logging, managed, sockets }))
     }
 
     async fn task_containers(

@@ -12,6 +12,8 @@ use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::{Extensions, GenericResource, NodeCertificate, NodeDescription, NodeVolumes};
 
+const DEFAULT_LOG_DRIVER: &str = "json-file";
+
 /// Facts about the engine and its machine, for the managers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EngineFacts {
@@ -29,6 +31,8 @@ pub struct EngineFacts {
     pub has_bridge: bool,
     /// True if containers continue while the engine restarts.
     pub has_live_restore: bool,
+    /// True if nobody has configured the engine's logging, so that the logs of its containers grow without limit.
+    pub has_default_logging: bool,
     /// User and group id of root in the engine's containers.
     pub root: (u32, u32),
     /// Folder of images, containers and volumes.
@@ -41,6 +45,8 @@ pub struct EngineFacts {
 #[derive(Default)]
 pub struct ExtraFacts {
     pub has_bridge: bool,
+    /// True if the engine's command line and `daemon.json` say nothing about logging.
+    pub has_default_logging: bool,
     /// Plugins from `GET /plugins`.
     pub managed: Vec<ManagedPlugin>,
     /// Names of plugins with their own socket, which the engine may not have used yet.
@@ -86,6 +92,8 @@ pub fn engine_facts(info: &SystemInfo, extra: &ExtraFacts) -> EngineFacts {
         generic: generic(info),
         has_bridge: extra.has_bridge,
         has_live_restore: info.live_restore_enabled.unwrap_or_default(),
+        has_default_logging: extra.has_default_logging
+            && info.logging_driver.as_deref() == Some(DEFAULT_LOG_DRIVER),
         root: remapped_root(info.docker_root_dir.as_deref().unwrap_or_default()),
         data_folder: info.docker_root_dir.clone().unwrap_or_default(),
         volumes: NodeVolumes::default(),
@@ -258,6 +266,7 @@ mod tests {
             plugin("off:latest", false, "docker.volumedriver/1.0"),
         ]);
         ExtraFacts {
+            has_default_logging: false,
             has_bridge: true,
             managed: serde_json::from_value(managed).unwrap(),
             sockets: vec!["swarmnet".to_owned(), "rexray".to_owned()],

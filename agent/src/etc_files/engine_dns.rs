@@ -1,9 +1,10 @@
 //! DNS settings of the Docker Engine, which count for each container without settings of its own:
 //! `dns`, `dns-search` and `dns-opts` in `daemon.json`, or the same options of `dockerd`.
 //!
-//! The engine's API does not show them, so command line and file are read. The same holds for `hosts`
-//! and `host-gateway-ip`.
+//! The engine's API does not show them, so command line and file are read. The same holds for `hosts`,
+//! `host-gateway-ip` and `log-opts`.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::PathBuf;
@@ -37,6 +38,8 @@ struct DaemonJson {
     host_gateway_ip: Option<String>,
     host_gateway_ips: Option<Vec<String>>,
     bridge: Option<String>,
+    log_driver: Option<String>,
+    log_opts: Option<BTreeMap<String, String>>,
 }
 
 impl Default for EngineDns {
@@ -88,10 +91,22 @@ impl EngineDns {
         vec![address.unwrap_or(NEXT_HOP).to_string()]
     }
 
+    /// True if the engine's process is found, and has neither a log driver nor log options.
+    pub(crate) fn has_default_logging(&self, command_line: &str) -> bool {
+        let words: Vec<&str> = command_line.split('\0').collect();
+        let file = self.file(&words);
+        !command_line.is_empty()
+            && values(&words, "--log-driver").is_empty()
+            && values(&words, "--log-opt").is_empty()
+            && file.log_driver.is_none()
+            && file.log_opts.is_none_or(|options| options.is_empty())
+    }
+
     fn file(&self, words: &[&str]) -> DaemonJson {
         let config_file = values(words, "--config-file").pop().map(PathBuf::from);
         let text = read(config_file.as_ref().unwrap_or(&self.config_file)).unwrap_or_default();
-        serde_json::from_str(&text).unwrap_or_default()
+        // The engine accepts a byte order mark.
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default()
     }
 
     /// Returns the command line of the engine's process; empty if there is none.
@@ -179,6 +194,24 @@ mod tests {
         ] {
             std::fs::write(&file, text).unwrap();
             assert_eq!(of_engine.host_gateway(), [address]);
+        }
+    }
+
+    #[test]
+    fn any_log_setting_of_the_engine_is_noticed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let of_engine = EngineDns { pid_file: "/nowhere".into(), config_file: file.path().into() };
+        for (command_line, text, is_default) in [
+            ("dockerd\0--log-level=warn", r#"{"log-opts": {}}"#, true),
+            ("dockerd", "", true),
+            ("", "{}", false),
+            ("dockerd\0--log-opt\0max-size=1g", "{}", false),
+            ("dockerd\0--log-driver=json-file", "{}", false),
+            ("dockerd", r#"{"log-driver": "json-file"}"#, false),
+            ("dockerd", "\u{feff}{\"log-opts\": {\"max-file\": \"2\"}}", false),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(of_engine.has_default_logging(command_line), is_default, "{text}");
         }
     }
 

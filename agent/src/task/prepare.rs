@@ -110,6 +110,9 @@ impl Preparer {
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
                 images.rename(&mut request);
+                if facts.has_default_logging {
+                    request.rotate_log();
+                }
                 if has_secret_variables(&task.spec.container) {
                     request.fill_secrets(&self.files.read(task)?, &context)?;
                 }

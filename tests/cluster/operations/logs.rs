@@ -223,6 +223,26 @@ pub(crate) fn of_terminals_and_of_drivers_that_cannot_be_read(lab: &Lab) {
     assert_contains(&logs(lab, "--raw --details noted"), "TIER=a+b");
 }
 
+pub(crate) fn are_rotated_and_read_across_files(lab: &Lab) {
+    lab.form();
+    // 25 MB, which is more than one file.
+    let line = "x".repeat(1000);
+    let flood = format!(
+        "echo ready; until [ -e /go ]; do sleep 0.1; done; yes {line} | head -n 25000; echo end; sleep 100000"
+    );
+    create(lab, &["--name", "flood", "--constraint", "node.hostname==master"], &flood);
+    let container = lab.docker("ps --quiet --filter name=flood.1");
+    let container = container.trim();
+    let follower = Follower::new(lab, "--raw flood");
+    follower.expect("ready");
+    lab.docker(&format!("exec {container} touch /go"));
+    follower.expect("end");
+    follower.end();
+    let path = lab.docker(&format!("inspect --format {{{{.LogPath}}}} {container}"));
+    lab.ok("master", &["test", "-f", &format!("{}.1", path.trim())]);
+    assert_eq!(logs(lab, "--raw --tail 10000 flood").lines().count(), 10_000);
+}
+
 /// Resident memory of a host's daemon, in KiB.
 fn memory(lab: &Lab, host: &str) -> u64 {
     let pid = lab.daemon_pid(host);

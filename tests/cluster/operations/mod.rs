@@ -50,6 +50,7 @@ pub(crate) const CASES: &[Case] = &[
     full("logs_of_jobs_and_of_tasks_that_begin_again", Shared(logs::of_jobs_and_of_tasks_that_begin_again)),
     full("logs_tell_of_a_node_that_is_away", Shared(logs::tell_of_a_node_that_is_away)),
     full("logs_of_terminals_and_unreadable_drivers", Shared(logs::of_terminals_and_of_drivers_that_cannot_be_read)),
+    full("logs_are_rotated_and_read_across_files", Shared(logs::are_rotated_and_read_across_files)).matrix(),
     full("logs_wait_for_slow_readers", Shared(logs::wait_for_slow_readers)),
     full("events_tell_what_happens_to_the_cluster", Shared(events::tell_what_happens_to_the_cluster)),
     full("events_follow_a_manager_that_starts_later", Shared(events::follow_a_manager_that_starts_later)),

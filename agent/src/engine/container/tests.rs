@@ -410,3 +410,19 @@ fn generic_resources_of_a_task_are_told_to_its_processes() {
         ["A=1", "DOCKER_RESOURCE_GPU=u1,u2", "DOCKER_RESOURCE_SSD=3"]
     );
 }
+
+#[test]
+fn only_a_log_without_settings_is_rotated() {
+    let rotated = |name: &str, options: &[(&str, &str)]| {
+        let options = options.iter().map(|&(key, value)| (key.to_owned(), value.to_owned()));
+        let driver = LogDriver { name: name.to_owned(), options: options.collect() };
+        let host = HostConfig { log_config: Some(log_config(&driver)), ..HostConfig::default() };
+        let body = ContainerCreateBody { host_config: Some(host), ..Default::default() };
+        let mut request = ContainerRequest { name: String::new(), body, further: Vec::new() };
+        request.rotate_log();
+        sorted(&request.body)["HostConfig"]["LogConfig"]["Config"].to_string()
+    };
+    assert_eq!(rotated("", &[]), r#"{"max-file":"5","max-size":"20m"}"#);
+    assert_eq!(rotated("json-file", &[]), "{}");
+    assert_eq!(rotated("", &[("max-size", "1g")]), r#"{"max-size":"1g"}"#);
+}
