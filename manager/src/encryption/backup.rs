@@ -1,7 +1,8 @@
 //! Cluster backup: all objects of the cluster in a single encrypted file.
 //!
 //! The file is `swarmnet backup 1\n`, followed by the output of `seal.rs`. The key is derived from the cluster's root
-//! key, so all backups have the same key until the certificate authority is rotated.
+//! key, so all backups have the same key until the certificate authority is rotated. The nonce begins with a digest
+//! of the cluster's ID, by which the cluster recognizes its backups without their keys.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -17,6 +18,7 @@ use crate::encryption::seal;
 pub const HEAD: &[u8] = b"swarmnet backup 1\n";
 /// Prefix that makes a backup key recognizable.
 pub const KEY_PREFIX: &str = "SWNKEY-1-";
+const MARK_BYTES: usize = 8;
 
 /// Error while creating or opening a backup.
 #[derive(Debug, thiserror::Error)]
@@ -80,7 +82,19 @@ impl FromStr for BackupKey {
 pub fn seal(tables: &Tables) -> Result<(Vec<u8>, BackupKey), BackupError> {
     let key = BackupKey::of(tables)?;
     let text = Zeroizing::new(serde_json::to_vec(tables)?);
-    Ok((seal::seal(HEAD, &key.0, HEAD, &[&text]), key))
+    Ok((seal::seal_marked(HEAD, &mark(tables)?, &key.0, HEAD, &[&text]), key))
+}
+
+/// True if a backup shows that it belongs to the cluster of these tables. Backups before 0.6 have no such mark.
+pub fn has_mark_of(backup: &[u8], tables: &Tables) -> bool {
+    let sealed = backup.strip_prefix(HEAD).unwrap_or_default();
+    mark(tables).is_ok_and(|mark| sealed.starts_with(&mark))
+}
+
+fn mark(tables: &Tables) -> Result<Vec<u8>, BackupError> {
+    let cluster = tables.cluster.as_ref().ok_or(BackupError::NoSwarm)?;
+    let digest: [u8; 32] = Sha256::digest(cluster.id.as_str().as_bytes()).into();
+    Ok(digest[..MARK_BYTES].to_vec())
 }
 
 /// Decrypts a backup and returns its tables.
@@ -117,6 +131,17 @@ mod tests {
         for text in ["", "SWNKEY-1-", "SWMTKN-1-aa", "SWNKEY-1-zz"] {
             assert!(matches!(text.parse::<BackupKey>(), Err(BackupError::NoKey)), "{text}");
         }
+    }
+
+    #[test]
+    fn a_backup_without_a_mark_still_opens() {
+        let tables = World::given("node n1 manager").tables;
+        let (marked, key) = seal(&tables).unwrap();
+        let text = serde_json::to_vec(&tables).unwrap();
+        let unmarked = seal::seal(HEAD, &key.0, HEAD, &[&text]);
+        assert!(has_mark_of(&marked, &tables));
+        assert!(!has_mark_of(&unmarked, &tables));
+        assert_eq!(open(&unmarked, &key).unwrap(), tables);
     }
 
     /// The input is a file, a key, and the clear text of a file: no fuzzer passes the authentication.

@@ -14,8 +14,21 @@ const TAG_BYTES: usize = 16;
 /// Returns the unencrypted `head`, followed by the encrypted text of all `parts`. Opening needs the same key and
 /// `context`. The text is copied only once, because a snapshot may have hundreds of megabytes.
 pub(crate) fn seal(head: &[u8], key: &[u8; 32], context: &[u8], parts: &[&[u8]]) -> Vec<u8> {
+    seal_marked(head, &[], key, context, parts)
+}
+
+/// Like [`seal`], but the nonce begins with a mark, which can be read without the key. A mark of up to eight bytes
+/// leaves 128 random bits, which do not repeat either.
+pub(crate) fn seal_marked(
+    head: &[u8],
+    mark: &[u8],
+    key: &[u8; 32],
+    context: &[u8],
+    parts: &[&[u8]],
+) -> Vec<u8> {
     let mut nonce = [0; NONCE_BYTES];
     fill_random(&mut nonce);
+    nonce[..mark.len()].copy_from_slice(mark);
     let mut sealed = [&[head, &nonce], parts, &[&[0; TAG_BYTES]]].concat().concat();
     let (text, tag) = sealed[head.len() + NONCE_BYTES..]
         .split_last_chunk_mut::<TAG_BYTES>()

@@ -8,7 +8,7 @@ use super::common::DaemonSocket;
 
 #[derive(Args, Debug)]
 pub(crate) struct BackupArgs {
-    /// Output file; overwritten if it exists
+    /// Output file; overwritten, unless it is the backup of another swarm
     pub(crate) file: PathBuf,
     /// Add the key to this file instead of printing it; earlier keys stay in the file
     #[arg(long, value_name = "FILE")]

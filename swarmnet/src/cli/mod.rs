@@ -176,14 +176,14 @@ pub(crate) enum Command {
     /// Run it on a manager. The backup contains services, networks, secrets, configs and the
     /// swarm's keys, but no volumes.
     #[command(
-        after_help = "Example:\n  swarmnet backup --key-file /root/swarm.key /root/swarm.backup"
+        after_help = "Example:\n  swarmnet backup --key-file /etc/swarmnet/backup.key /var/backups/swarm.backup"
     )]
     Backup(BackupArgs),
     /// Restore a swarm from a backup after losing all managers
     ///
     /// Run it on a node that is not in a swarm. It reads the backup key, or a key file, from
     /// standard input. Workers reconnect automatically, and their containers keep running.
-    #[command(after_help = "Example:\n  swarmnet restore /root/swarm.backup </root/swarm.key")]
+    #[command(after_help = "Example:\n  swarmnet restore /var/backups/swarm.backup </etc/swarmnet/backup.key")]
     Restore(RestoreArgs),
     /// Migrate a running Docker swarm, with its services, networks, secrets and configs
     ///

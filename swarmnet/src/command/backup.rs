@@ -1,13 +1,13 @@
 //! `swarmnet backup` and `swarmnet restore`: all objects of the swarm in a sealed file.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write, stdout};
+use std::io::{self, BufReader, IsTerminal, Read, Write, stdout};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
 use swarmnet_agent::replace_file::replace_synced;
 use swarmnet_engine_api::{BACKUP_BYTES_MAX, RestoreRequest};
-use swarmnet_manager::encryption::backup::{self, BackupError, HEAD};
+use swarmnet_manager::encryption::backup::{self, BackupError, BackupKey, HEAD, KEY_PREFIX};
 use swarmnet_model::{NodeId, Tables};
 
 use super::api::ask;
@@ -16,6 +16,9 @@ use crate::cli::{BackupArgs, RestoreArgs};
 use crate::node::lacks_advertise_addr;
 
 const TOO_LARGE: &str = "this is not a swarm backup: a backup has at most 1 GiB";
+const OTHER_SWARM: &str = "it is the backup of another swarm, and may have the only copy of its secrets. \
+    To bring that swarm back, leave this one, and run `swarmnet restore`. \
+    To back up this swarm, move the file away, or choose another name";
 
 pub(super) fn back_up(args: &BackupArgs) -> anyhow::Result<()> {
     let tables: Tables = ask(&args.daemon.socket, "POST /swarm/backup", &[])?;
@@ -27,6 +30,9 @@ pub(super) fn back_up(args: &BackupArgs) -> anyhow::Result<()> {
 /// Writes the backup, and returns a text about the key, without which the file is useless.
 fn save(tables: &Tables, file: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
     let (sealed, key) = backup::seal(tables)?;
+    // A refusal must leave the key file as it is, too.
+    check_replaceable(file, tables, &key, key_file)
+        .with_context(|| format!("cannot replace {}", file.display()))?;
     let about_key = match key_file {
         // The key must be on disk before the backup that needs it.
         Some(path) => {
@@ -46,6 +52,33 @@ fn save(tables: &Tables, file: &Path, key_file: Option<&Path>) -> anyhow::Result
     };
     replace_synced(file, &sealed, 0o600).with_context(|| format!("writing {}", file.display()))?;
     Ok(about_key)
+}
+
+/// Checks that a file holds neither keys nor the backup of another swarm. A restored swarm keeps its ID.
+fn check_replaceable(
+    file: &Path,
+    tables: &Tables,
+    key: &BackupKey,
+    key_file: Option<&Path>,
+) -> anyhow::Result<()> {
+    if !file.is_file() {
+        return Ok(());
+    }
+    let mut old = Vec::new();
+    File::open(file)?.take(BACKUP_BYTES_MAX.try_into()?).read_to_end(&mut old)?;
+    ensure!(!old.starts_with(KEY_PREFIX.as_bytes()), "it is a key file: choose another name");
+    if !old.starts_with(HEAD) || backup::has_mark_of(&old, tables) {
+        return Ok(());
+    }
+    // A backup without a mark shows its swarm only to its key.
+    let open_with_key_file = || {
+        let keys = File::open(key_file.filter(|path| path.is_file())?).ok()?;
+        backup_keys::open_with_any(&old, BufReader::new(keys)).ok()
+    };
+    let saved = backup::open(&old, key).ok().or_else(open_with_key_file);
+    let id = |tables: &Tables| tables.cluster.as_ref().map(|cluster| cluster.id.clone());
+    ensure!(saved.as_ref().and_then(id) == id(tables), OTHER_SWARM);
+    Ok(())
 }
 
 fn contents(tables: &Tables) -> String {
@@ -118,7 +151,7 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use super::*;
-    use crate::command::backup_keys::tests::swarm;
+    use crate::command::backup_keys::tests::{swarm, swarm_with_id};
 
     #[test]
     fn a_failed_run_after_a_rotation_leaves_a_backup_that_its_key_file_opens() {
@@ -126,6 +159,7 @@ mod tests {
         let file = directory.path().join("swarm.backup");
         let keys = directory.path().join("swarm.key");
         let missing = directory.path().join("missing/file");
+        let unused = directory.path().join("unused");
         let restored = || {
             let sealed = read_backup(&file).unwrap();
             backup_keys::open_with_any(&sealed, &fs::read(&keys).unwrap()[..]).unwrap()
@@ -135,8 +169,10 @@ mod tests {
         for (file, keys, cause) in [
             (&file, &missing, "No such file"),
             (&missing, &keys, "No such file"),
-            (&keys, &keys, "the same file"),
-            (&keys, &file, "something other than backup keys"),
+            (&keys, &keys, "it is a key file"),
+            (&keys, &file, "it is a key file"),
+            (&unused, &unused, "the same file"),
+            (&unused, &file, "something other than backup keys"),
         ] {
             let error = save(&swarm("new"), file, Some(keys)).unwrap_err();
             assert!(format!("{error:#}").contains(cause), "{error:#}");
@@ -144,6 +180,27 @@ mod tests {
         }
         save(&swarm("new"), &file, Some(&keys)).unwrap();
         assert_eq!(restored(), swarm("new"));
+    }
+
+    #[test]
+    fn only_its_own_swarm_replaces_a_backup() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("swarm.backup");
+        let keys = directory.path().join("swarm.key");
+        let files = || [fs::read(&file).unwrap(), fs::read(&keys).unwrap()];
+        save(&swarm("old"), &file, Some(&keys)).unwrap();
+        let before = files();
+        // Two swarms can have the same CA.
+        for other in [swarm_with_id("other", "new"), swarm_with_id("other", "old")] {
+            for key_file in [None, Some(keys.as_path())] {
+                let error = save(&other, &file, key_file).unwrap_err();
+                assert!(format!("{error:#}").contains(OTHER_SWARM), "{error:#}");
+                assert_eq!(files(), before);
+            }
+        }
+        // The swarm needs no old key after a rotation of its CA, and replaces a damaged backup.
+        fs::write(&file, &before[0][..before[0].len() / 2]).unwrap();
+        save(&swarm("new"), &file, None).unwrap();
     }
 
     #[test]

@@ -79,10 +79,14 @@ pub(super) mod tests {
 
     /// Returns a swarm whose CA has this key.
     pub(in crate::command) fn swarm(ca_key: &str) -> Tables {
+        swarm_with_id("cluster", ca_key)
+    }
+
+    pub(in crate::command) fn swarm_with_id(id: &str, ca_key: &str) -> Tables {
         let key_pem = SecretText::new(ca_key.to_owned());
         let root_ca = RootCa { certificate_pem: String::new(), key_pem };
         let tokens = JoinTokens { worker: SecretText::default(), manager: SecretText::default() };
-        let cluster = Cluster::new(ClusterId::from_text("cluster"), root_ca, tokens);
+        let cluster = Cluster::new(ClusterId::from_text(id), root_ca, tokens);
         Tables { cluster: Some(cluster.into()), ..Tables::default() }
     }
 

@@ -192,7 +192,7 @@ fn types_about_managers(reader: &Reader<'_>) {
     let key = told.split_whitespace().find(|word| word.starts_with("SWNKEY-")).expect(&told);
     reader.types("master", "docs/reference/installation.md", "docker swarm leave --force");
     reader.types_as("master", page, "swarmnet restore", |block| {
-        format!("echo {key} | {}", block.replace("/root/swarm.backup", &file))
+        format!("echo {key} | {}", block.replace("/var/backups/swarm.backup", &file))
     });
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
     // The block for leaving has released the socket, which later cases in this lab use.

@@ -9,12 +9,13 @@ use std::process::Child;
 use tempfile::TempDir;
 
 use super::tasks::{await_on, sh};
-use crate::lab::{Lab, Ran, assert_contains, until, wait_for};
+use crate::lab::{Lab, Ran, address, assert_contains, until, wait_for};
 use crate::support::console;
 
 const DATABASE_GUIDE: &str = "docs/guides/database.md";
 const RECOVERY_GUIDE: &str = "docs/guides/recover.md";
 const STACK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/postgres.yml");
+const KEY_FILE: &str = "/etc/swarmnet/backup.key";
 const SOCKETS: &str = "/run/swarmnet/docker.sock /run/docker.sock";
 const BACKUPS: &str = "shop.dump roles.sql shop_data.tar";
 /// Its dump of about 10 MB is larger than all buffers on its way.
@@ -110,27 +111,36 @@ pub(crate) fn keep_a_swarm_backup_with_its_key(lab: &Lab) {
     let restore = console::command(RECOVERY_GUIDE, "swarmnet restore");
     // The daemon is asked only after the backup has been decrypted.
     let assert_opens = || assert_contains(&cron.run(&restore).stderr, "already part of a swarm");
-    let read = |name| fs::read(cron.folder.path().join(name)).unwrap();
+    let sealed = || fs::read(cron.folder.path().join("swarm.backup")).unwrap();
+    let keys = || sh(lab, "master", &format!("cat {KEY_FILE}")).into_bytes();
     cron.succeeds_twice_at_once(&backup);
-    let first = [read("swarm.backup"), read("swarm.key")];
+    let first = [sealed(), keys()];
 
     lab.docker("swarm ca --rotate --quiet");
     cron.fail_without_a_daemon("master", &[&backup]);
     cron.fails_to_write(&backup, 0);
-    assert_eq!([read("swarm.backup"), read("swarm.key")], first);
+    assert_eq!([sealed(), keys()], first);
     // One block has room for the new key, so this run stops between the two files.
     cron.fails_to_write(&backup, 1);
-    assert_eq!(read("swarm.backup"), first[0]);
-    assert_ne!(read("swarm.key"), first[1]);
+    assert_eq!(sealed(), first[0]);
+    assert_ne!(keys(), first[1]);
     assert_opens();
 
     cron.succeeds_twice_at_once(&backup);
-    assert_ne!(read("swarm.backup"), first[0]);
+    assert_ne!(sealed(), first[0]);
     assert_opens();
-    let from_pipe = cron.run("cat /dev/zero | swarmnet restore /dev/fd/3 3<&0 <swarm.key");
+    let from_pipe =
+        cron.run(&format!("cat /dev/zero | swarmnet restore /dev/fd/3 3<&0 <{KEY_FILE}"));
     assert_contains(&from_pipe.stderr, "this is not a swarm backup");
+
+    let last = [sealed(), keys()];
+    lab.docker("swarm leave --force");
+    lab.docker(&format!("swarm init --advertise-addr {}", address("master")));
+    assert_contains(&cron.run(&backup).stderr, "the backup of another swarm");
+    assert_eq!([sealed(), keys()], last);
     lab.docker("swarm leave --force");
     cron.succeeds(&restore);
+    wait_for("a backup of the restored swarm", || cron.run(&backup).ok());
 }
 
 /// Returns the manual's command that brings back the data which an import has replaced.
