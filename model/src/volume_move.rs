@@ -79,6 +79,9 @@ pub enum VolumeCommand {
         /// True if the facts about files are not needed, which take time to read.
         #[serde(default)]
         skips_files: bool,
+        /// True if the node answers only when each further write would change the [`ChangeTimes`].
+        #[serde(default)]
+        flushes: bool,
     },
     /// Checks that a task could start on the node.
     Check(Box<TaskCheck>),
@@ -182,12 +185,23 @@ pub struct VolumeFacts {
     pub modified: i64,
     /// Digest of the names, sizes and times of all files.
     pub fingerprint: u64,
+    /// `None` from the previous release.
+    pub change_times: Option<ChangeTimes>,
     /// User and group id of root in the node's containers.
     pub root: (u32, u32),
     /// Running containers of tasks that mount the volume, whatever the managers know about them.
     pub containers: Vec<TaskContainer>,
     /// Space that the volume's disk can spare for a spool; 0 from a version that cannot spool.
     pub spare_bytes: u64,
+}
+
+/// Summary of the change times (ctime) of all files and directories of a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeTimes {
+    pub digest: u64,
+    /// Seconds since 1970, and nanoseconds.
+    pub latest: (i64, i64),
+    pub latest_path: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,11 +244,9 @@ pub struct ExportRequest {
     /// True if the stopped volume is streamed, without a temporary copy on its node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub no_spool: bool,
-    /// True if the volume is exported even while its data is reported missing.
+    /// True if the volume is exported even if it changes meanwhile, or if data of it is missing or hidden.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub discard_anonymous_volumes: bool,
 }
 
 /// Body of `POST /swarm/volumes/import`.
@@ -250,8 +262,6 @@ pub struct ImportRequest {
     /// True if the archive may list files that it does not contain.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_missing_files: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub discard_anonymous_volumes: bool,
 }
 
 /// Body of `POST /swarm/volumes/choose` and `prune`.

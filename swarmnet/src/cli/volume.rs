@@ -54,6 +54,7 @@ pub(crate) enum VolumeAction {
     },
     /// Write a volume to standard output as a tar archive
     ///
+    /// Without --stop, the export fails if a file changes meanwhile.
     /// The command waits while another one works on the volume, or while eight work in the swarm.
     #[command(
         after_help = "Example:\n  swarmnet volume export --stop shop_data >shop_data.$$ && mv shop_data.$$ shop_data.tar"
@@ -67,14 +68,12 @@ pub(crate) enum VolumeAction {
         /// Make no temporary copy on the node, and keep the tasks stopped until the whole archive has been read
         #[arg(long, requires = "stop")]
         no_spool: bool,
-        /// Export the volume even if its data is reported missing
+        /// Export the volume even if files change meanwhile, or its data is reported missing or hidden by an anonymous volume
         #[arg(long)]
         force: bool,
         /// Node to export from [default: the one with the current copy]
         #[arg(long, value_name = "NODE")]
         from: Option<String>,
-        #[command(flatten)]
-        anonymous: AnonymousVolumes,
         #[command(flatten)]
         daemon: DaemonSocket,
     },
@@ -99,8 +98,6 @@ pub(crate) enum VolumeAction {
         #[arg(long)]
         allow_missing_files: bool,
         #[command(flatten)]
-        anonymous: AnonymousVolumes,
-        #[command(flatten)]
         daemon: DaemonSocket,
     },
 }
@@ -121,18 +118,12 @@ pub(crate) struct VolumeMoveArgs {
     /// Check the move and print its plan, without pulling or copying anything
     #[arg(long)]
     pub(crate) dry_run: bool,
-    #[command(flatten)]
-    pub(crate) anonymous: AnonymousVolumes,
+    /// Move tasks even if they have files in anonymous volumes, which the new tasks will not get
+    #[arg(long)]
+    pub(crate) discard_anonymous_volumes: bool,
     /// Do not ask to confirm an automatically selected target
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct AnonymousVolumes {
-    /// Stop tasks even if they have files in anonymous volumes, which the new tasks will not get
-    #[arg(long = "discard-anonymous-volumes")]
-    pub(crate) discard: bool,
 }

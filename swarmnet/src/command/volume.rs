@@ -36,14 +36,13 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
         VolumeAction::Prune { volume, yes, daemon } => {
             volume_prune::run(&daemon.socket, volume.as_deref(), *yes)?
         }
-        VolumeAction::Export { volume, stop, no_spool, force, from, anonymous, daemon } => {
+        VolumeAction::Export { volume, stop, no_spool, force, from, daemon } => {
             let request = ExportRequest {
                 volume: volume.clone(),
                 from: from.clone(),
                 stop: *stop,
                 no_spool: *no_spool,
                 force: *force,
-                discard_anonymous_volumes: anonymous.discard,
             };
             volume_backup::export(&daemon.socket, &request)?;
         }
@@ -53,7 +52,6 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
             replace,
             strip_components,
             allow_missing_files,
-            anonymous,
             daemon,
         } => {
             let request = ImportRequest {
@@ -62,7 +60,6 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
                 replace: *replace,
                 strip_components: *strip_components,
                 allow_missing_files: *allow_missing_files,
-                discard_anonymous_volumes: anonymous.discard,
             };
             volume_backup::import(&daemon.socket, &request)?;
             writeln!(stdout(), "The current copy of volume {volume} is on {node}.")?;
@@ -98,7 +95,7 @@ fn move_volumes(args: &VolumeMoveArgs) -> anyhow::Result<()> {
         targets: BTreeMap::new(),
         update_constraint: args.update_constraint,
         dry_run: args.dry_run,
-        discard_anonymous_volumes: args.anonymous.discard,
+        discard_anonymous_volumes: args.discard_anonymous_volumes,
     };
     if request.to.is_none() && !args.dry_run && !args.yes && stdin().is_terminal() {
         request.targets =

@@ -28,11 +28,6 @@ async fn write_archive(socket: &Path, request: &ExportRequest) -> anyhow::Result
         output.write_all(data).map_err(|error| anyhow!("the archive is incomplete: {error}"))
     };
     let mut daemon = stream(socket, "POST /swarm/volumes/export", request).await?;
-    if !request.stop {
-        eprintln!(
-            "WARNING: the copy may be inconsistent if a task writes to the volume meanwhile; --stop prevents that"
-        );
-    }
     loop {
         match Frame::read(&mut daemon)
             .await

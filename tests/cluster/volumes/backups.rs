@@ -12,6 +12,7 @@ pub(crate) fn restore_in_place_and_warn(lab: &Lab) {
     let archive = folder.path().join("db.tar").display().to_string();
     restore_in_place(lab, &archive);
     protect_an_anonymous_volume(lab, &archive);
+    refuse_an_inconsistent_archive(lab, &archive);
     report_a_killed_writer(lab);
     record_the_history(lab);
 }
@@ -68,7 +69,6 @@ fn replaced_row(lab: &Lab) -> String {
 }
 
 fn protect_an_anonymous_volume(lab: &Lab, archive: &str) {
-    const DISCARD: &str = "--discard-anonymous-volumes";
     lab.lab_ok(&["image", "postgres"]);
     lab.create(&format!(
         "--name high {ON_NODE01} --stop-signal KILL --mount source=high,target=/var/lib/postgresql \
@@ -78,20 +78,38 @@ fn protect_an_anonymous_volume(lab: &Lab, archive: &str) {
     await_status(lab, "", &format!("{IMAGE_VOLUME} hides part of volume high of service high"));
 
     let files = || sh(lab, "master", &format!("docker exec high.1 ls {IMAGE_VOLUME}"));
-    for command in [
-        "export --stop high >/dev/null",
-        "move --update-constraint high node02",
-        &format!("import --replace high node01 <{archive}"),
+    for (command, advice) in [
+        ("export high >/dev/null", "--force"),
+        ("export --stop high >/dev/null", "--force"),
+        ("move --update-constraint high node02", "--discard-anonymous-volumes"),
+        (format!("import --replace high node01 <{archive}").as_str(), "would hide"),
     ] {
         let ran = lab.sh("master", &format!("swarmnet volume {command}"));
         assert!(!ran.ok(), "{command}: {}", ran.text());
-        for part in ["anonymous volume", "docker cp", DISCARD] {
+        for part in ["anonymous volume", IMAGE_VOLUME, "docker cp", advice] {
             assert_contains(&ran.text(), part);
         }
         assert_eq!(files(), "row", "{command}");
     }
-    output(lab, &format!("swarmnet volume export --stop {DISCARD} high >/dev/null"));
-    assert_eq!(files(), "");
+    output(lab, "swarmnet volume export --stop --force high >/dev/null");
+    assert_eq!(files(), "row");
+}
+
+fn refuse_an_inconsistent_archive(lab: &Lab, archive: &str) {
+    let export = format!("swarmnet volume export db >{archive}");
+    assert_eq!(output(lab, &export).trim(), "", "an idle volume gets no warning");
+    // The consumer writes while most of the large file is still to be read.
+    output(lab, "docker exec db.1 dd if=/dev/urandom of=/data/large bs=1M count=64");
+    let consumer = "head -c 512; docker exec db.1 touch /data/row; cat";
+    let printed = output(
+        lab,
+        &format!("(swarmnet volume export db; echo status $? >&2) | ({consumer}) >{archive}"),
+    );
+    for part in [r#""row" changed during the export"#, "--stop", "--force", "status 1"] {
+        assert_contains(&printed, part);
+    }
+    assert!(!lab.sh("master", &format!("tar -tf {archive}")).ok());
+    output(lab, "docker exec db.1 rm /data/large");
 }
 
 fn report_a_killed_writer(lab: &Lab) {

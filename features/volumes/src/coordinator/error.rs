@@ -40,11 +40,29 @@ pub enum MoveError {
     )]
     Excluded { service: String, host: String },
     #[error(
-        "container {container} on {host} has files in an anonymous volume at {path}, which a restart would lose. \
-         Save them, and mount a named volume there: docker cp {}:{} - >saved.tar. \
-         To proceed without them, add --discard-anonymous-volumes", shell_word(.container), shell_word(.path)
+        "{data}, which a move would lose. Save them, and mount a named volume there: docker cp {}:{} - >saved.tar. \
+         To proceed without them, add --discard-anonymous-volumes",
+        shell_word(.data.container.as_str()), shell_word(.data.path.as_str())
     )]
-    AnonymousData { container: String, host: String, path: String },
+    LostByMove { data: AnonymousData },
+    #[error("{0}, which a restart would lose: upgrade swarmnet on that node first")]
+    LostByRestart(AnonymousData),
+    #[error("{0}, which cannot follow it to another node: import on its own node")]
+    LostByImport(AnonymousData),
+    #[error(
+        "{0}, which hides that part of the volume from the export. Save them with a dump or `docker cp`, \
+         and mount a named volume at that path. To export the volume without them, add --force"
+    )]
+    HiddenFromExport(AnonymousData),
+    #[error(
+        "{0}, which would hide the imported files at that path. Save its files with a dump or `docker cp`, \
+         and mount a named volume there. To import the volume as it is, scale the service to 0 first"
+    )]
+    HidesImport(AnonymousData),
+    #[error(
+        "{what} changed during the export. For a consistent archive, add --stop. To accept an inconsistent one, add --force"
+    )]
+    Changed { what: String },
     #[error("{host} is not active, so the stopped tasks could not start there. Choose another node, or run: docker node update --availability active {}", shell_word(.host))]
     NotActive { host: String },
     #[error(
@@ -78,7 +96,7 @@ pub enum MoveError {
     Expired,
     #[error("{host} is down")]
     NodeDown { host: String },
-    #[error("a volume has been removed")]
+    #[error("no such volume on the node")]
     VolumeRemoved,
     #[error("the standalone container {container} can write the volume on {host}: stop it first")]
     StandaloneWriter { container: String, host: String },
@@ -103,6 +121,15 @@ pub enum MoveError {
     /// Failure without a leader, so that the commit may or may not have happened.
     #[error("{cause}; `swarmnet volume ls` shows where {volumes} is")]
     Undecided { volumes: String, cause: Box<Self> },
+}
+
+/// Files that a task has outside of its named volumes.
+#[derive(Debug, thiserror::Error)]
+#[error("container {container} on {host} has files in an anonymous volume at {path}")]
+pub struct AnonymousData {
+    pub(super) container: String,
+    pub(super) host: String,
+    pub(super) path: String,
 }
 
 /// Condition that a move waits for.

@@ -3,6 +3,7 @@
 //! ```text
 //!   lock ─► check ─► stop ─► spool on the node ─► unlock ─► send the spooled archive ─► the tasks run
 //!                       └─ without a spool: send ────┘
+//!   without --stop: lock ─► check ─► read the change times ─► send ─► compare the change times ─► unlock
 //! ```
 
 use std::io;
@@ -10,18 +11,22 @@ use std::io;
 use swarmnet_model::name::shell_word;
 use swarmnet_model::reference::find_node_preferring_ready;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
-use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, VolumePass, size_text};
+use swarmnet_model::volume_move::{
+    END_OF_ARCHIVE, ExportRequest, VolumeCommand, VolumeFacts, VolumePass, size_text,
+};
 use swarmnet_model::{CallError, Code, NodeId, Tables, VolumeCall, VolumeMove};
+use tar::Header;
 
 use super::arrival::Arrival;
 use super::backup::{Client, await_restart, check_name, next_data};
 use super::error::MoveError;
-use super::operation::{Operation, Outcome};
+use super::operation::{Facts, Operation, Outcome};
 use super::plan::only_home;
 use super::swarm::{ByteStream, Swarm};
-use super::users::transient_data;
 
 const UNSPOOLED: &str = "so the tasks stay stopped until the whole archive has been read";
+/// Name of the entry that ends an inconsistent archive.
+const FAILURE_ENTRY: &str = "swarmnet-export-failed";
 
 /// Checks a request, and returns the node to export from.
 pub fn export_source(tables: &Tables, request: &ExportRequest) -> Result<NodeId, CallError> {
@@ -52,7 +57,7 @@ pub async fn export(
     stream: impl ByteStream,
 ) -> io::Result<()> {
     let (client, writing) = Client::new(stream);
-    let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
+    let operation = Operation::new(&swarm);
     let working = async move {
         // A command that had the volume first may have moved it.
         let locate = |tables: &Tables| Ok(export_source(tables, &request)?);
@@ -115,24 +120,41 @@ impl Export<'_> {
     }
 
     async fn read_running(&self) -> Outcome {
-        let stream = self.begin(VolumePass::Export).await?;
-        let facts =
-            self.operation.inspect(&self.node, vec![self.request.volume.clone()], true).await?;
-        for container in facts.values().flat_map(|volume| &volume.containers) {
-            let paths = transient_data(&*self.operation.known()?, container);
-            for path in paths {
-                let warning = format!(
-                    "WARNING: the archive lacks the files that container {} has in an anonymous volume at {path}",
-                    container.name
-                );
-                self.client.note(warning).await;
-            }
+        if self.request.force {
+            return self.read_unspooled().await;
         }
-        self.forward(stream).await
+        self.check_nothing_is_hidden().await?;
+        let before = self.inspect_files(true).await?;
+        self.read_unspooled().await?;
+        let after = self.inspect_files(false).await?;
+        let Some(what) = changed_file(&before, &after) else { return Ok(()) };
+        self.client.send(truncated_entry()?).await?;
+        Err(MoveError::Changed { what })
+    }
+
+    async fn check_nothing_is_hidden(&self) -> Outcome {
+        let Self { operation, request, node, .. } = self;
+        let facts = operation.inspect(node, vec![request.volume.clone()], true).await?;
+        let hidden = operation.find_hidden_data(node, &facts, &request.volume)?;
+        hidden.map_or(Ok(()), |data| Err(MoveError::HiddenFromExport(data)))
+    }
+
+    async fn inspect_files(&self, flushes: bool) -> Outcome<VolumeFacts> {
+        let volumes = vec![self.request.volume.clone()];
+        let command = VolumeCommand::Inspect { volumes, skips_files: false, flushes };
+        let facts: Facts = self.operation.command(&self.node, command).await?;
+        facts.into_values().next().ok_or(MoveError::VolumeRemoved)
+    }
+
+    async fn read_unspooled(&self) -> Outcome {
+        self.forward(self.begin(VolumePass::Export).await?).await
     }
 
     async fn read_stopped(&self, lock: &VolumeMove) -> Outcome<(Arrival, Option<Spooled>)> {
         let Self { operation, request, node, client } = self;
+        if !request.force {
+            self.check_nothing_is_hidden().await?;
+        }
         let spools = !request.no_spool && self.has_room(lock).await?;
         let arrival = Arrival::after_lock(&*operation.known()?, lock, node);
         for warning in operation.stop_users(lock).await? {
@@ -140,7 +162,7 @@ impl Export<'_> {
         }
         let spooled = if spools { self.spool().await? } else { None };
         if spooled.is_none() {
-            self.forward(self.begin(VolumePass::Export).await?).await?;
+            self.read_unspooled().await?;
         }
         // This fails if the lease has had a gap, in which the writers may have run.
         operation.call(VolumeCall::Renew(lock.id.clone())).await?;
@@ -191,4 +213,23 @@ impl Export<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the words for a file that has changed between two inspections.
+fn changed_file(before: &VolumeFacts, after: &VolumeFacts) -> Option<String> {
+    match &after.change_times {
+        Some(times) => (before.change_times != after.change_times)
+            .then(|| format!("\"{}\"", times.latest_path)),
+        None => (before.fingerprint != after.fingerprint).then(|| "a file".to_owned()),
+    }
+}
+
+/// Returns the header of a file whose content never follows. tar fails on that, but accepts an archive that merely
+/// lacks its end.
+fn truncated_entry() -> io::Result<Vec<u8>> {
+    let mut header = Header::new_gnu();
+    header.set_path(FAILURE_ENTRY)?;
+    header.set_size(1);
+    header.set_cksum();
+    Ok(header.as_bytes().to_vec())
 }

@@ -22,6 +22,7 @@ use super::frames::Frame;
 use super::import_plan::{ImportPlan, plan_import, reason_to_stay_unused};
 use super::operation::{Operation, Outcome, TASKS_TIMEOUT};
 use super::swarm::{ByteStream, Swarm};
+use super::users::transient_path;
 
 pub async fn import(
     swarm: Swarm,
@@ -31,7 +32,7 @@ pub async fn import(
 ) -> io::Result<()> {
     let (mut input, output) = split(stream);
     let (client, writing) = Client::new(output);
-    let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
+    let operation = Operation::new(&swarm);
     let working = async {
         let node = plan.locked.clone();
         // A command that had the volume first may have moved it.
@@ -93,10 +94,27 @@ impl Import<'_> {
         let Self { operation, plan, .. } = self;
         operation.check_target(lock, &plan.target).await?;
         if self.request.replace {
+            self.check_anonymous_volumes(lock).await?;
             operation.check_users(lock).await
         } else {
             self.await_stopping_writers(lock).await
         }
+    }
+
+    /// Checks that the writers would see the imported files, and would keep their other ones.
+    async fn check_anonymous_volumes(&self, lock: &VolumeMove) -> Outcome {
+        let Self { operation, request, plan, .. } = self;
+        let node = &plan.locked;
+        let facts = operation.inspect_users(node, &lock.volumes).await?;
+        if let Some(data) = operation.find_hidden_data(node, &facts, &request.volume)? {
+            return Err(MoveError::HidesImport(data));
+        }
+        if *node != plan.target
+            && let Some(data) = operation.find_anonymous_data(node, &facts, transient_path)?
+        {
+            return Err(MoveError::LostByImport(data));
+        }
+        Ok(())
     }
 
     async fn extract(&self, copy: &IncomingCopy, input: &mut (impl AsyncRead + Unpin)) -> Outcome {
@@ -138,6 +156,7 @@ impl Import<'_> {
         // A writer or a reader may have started during the transfer.
         plan_import(&tables, request, &plan.target)?;
         operation.check_target(lock, &plan.target).await?;
+        self.check_anonymous_volumes(lock).await?;
         let arrival = Arrival::after_lock(&tables, lock, &plan.target);
         for warning in operation.stop_users(lock).await? {
             client.note(warning).await;

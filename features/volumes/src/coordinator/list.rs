@@ -40,7 +40,7 @@ pub async fn list(swarm: &Swarm, tables: &Tables) -> Vec<ListedVolume> {
 async fn measure(swarm: &Swarm, node: NodeId, listed: Vec<&mut ListedVolume>) {
     let volumes = listed.iter().map(|volume| volume.name.clone()).collect();
     let facts: BTreeMap<String, VolumeFacts> = swarm
-        .command(&node, VolumeCommand::Inspect { volumes, skips_files: false })
+        .command(&node, VolumeCommand::Inspect { volumes, skips_files: false, flushes: false })
         .await
         .unwrap_or_default();
     for volume in listed {

@@ -29,17 +29,13 @@ pub(super) struct Operation<'a> {
     pub(super) swarm: &'a Swarm,
     /// True if the constraints that pin the users move, too.
     pub(super) moves_pins: bool,
-    /// True if tasks may be stopped although they have files in anonymous volumes.
+    /// True if tasks may move although they have files in anonymous volumes.
     pub(super) discards_anonymous: bool,
 }
 
 impl<'a> Operation<'a> {
     pub(super) fn new(swarm: &'a Swarm) -> Self {
         Self { swarm, moves_pins: false, discards_anonymous: false }
-    }
-
-    pub(super) fn discarding_anonymous(self, discards_anonymous: bool) -> Self {
-        Self { discards_anonymous, ..self }
     }
 
     pub(super) async fn call(&self, call: VolumeCall) -> Outcome<Reply> {
@@ -94,7 +90,8 @@ impl<'a> Operation<'a> {
         volumes: Vec<String>,
         skips_files: bool,
     ) -> Outcome<Facts> {
-        let command = VolumeCommand::Inspect { volumes: volumes.clone(), skips_files };
+        let command =
+            VolumeCommand::Inspect { volumes: volumes.clone(), skips_files, flushes: false };
         let facts: Facts = self.command(node, command).await?;
         if facts.keys().eq(&volumes) { Ok(facts) } else { Err(MoveError::VolumeRemoved) }
     }

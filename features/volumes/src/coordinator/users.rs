@@ -13,9 +13,9 @@ pub(super) fn of<'t>(tables: &'t Tables, moved: &VolumeMove) -> Vec<VolumeUser<'
     ServiceVolumes::of(tables).users_of_move(moved)
 }
 
-/// Returns the paths whose files the next task will not get. After a takeover from Compose, a spec mounts
-/// anonymous volumes by their generated names, and these stay.
-pub(super) fn transient_data(tables: &Tables, container: &TaskContainer) -> Vec<String> {
+/// Returns a path whose files a task on another node would not get. After a takeover from Compose, a spec mounts
+/// anonymous volumes by their generated names, and these count as named.
+pub(super) fn transient_path(tables: &Tables, container: &TaskContainer) -> Option<String> {
     let task = tables.tasks.get(&TaskId::from_text(&container.task_id));
     let mounts = task.map_or(&[][..], |task| &task.spec.container.mounts);
     let is_named = |path: &str| {
@@ -23,7 +23,25 @@ pub(super) fn transient_data(tables: &Tables, container: &TaskContainer) -> Vec<
             .iter()
             .any(|mount| !mount.source.is_empty() && Path::new(&mount.target) == Path::new(path))
     };
-    container.anonymous_data.iter().filter(|path| !is_named(path)).cloned().collect()
+    container.anonymous_data.iter().find(|path| !is_named(path)).cloned()
+}
+
+/// Returns a path at which a writer has files in an anonymous volume that hides a part of `volume`.
+pub(super) fn hidden_path(
+    tables: &Tables,
+    container: &TaskContainer,
+    volume: &str,
+) -> Option<String> {
+    let task = tables.tasks.get(&TaskId::from_text(&container.task_id))?;
+    let is_in_volume = |path: &str| {
+        let mounts = &task.spec.container.mounts;
+        let mut parents = Path::new(path).ancestors().skip(1);
+        let enclosing = parents
+            .find_map(|parent| mounts.iter().find(|mount| Path::new(&mount.target) == parent));
+        local_volumes::of_task(task)
+            .any(|(name, mount)| name == volume && !mount.read_only && Some(mount) == enclosing)
+    };
+    container.anonymous_data.iter().find(|path| is_in_volume(path)).cloned()
 }
 
 /// Returns a line for each mount whose data is on the node, except for the `known` volumes.

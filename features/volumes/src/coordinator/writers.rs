@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swarmnet_model::volume_move::VolumeCommand;
-use swarmnet_model::{MovePhase, NodeId, Task, VolumeCall, VolumeMove};
+use swarmnet_model::feature::Feature;
+use swarmnet_model::volume_move::{TaskContainer, VolumeCommand};
+use swarmnet_model::{MovePhase, NodeId, Tables, Task, VolumeCall, VolumeMove};
 use tokio::time::{Instant, sleep};
 
-use super::error::{Blocker, MoveError};
+use super::error::{AnonymousData, Blocker, MoveError};
 use super::operation::{Facts, Operation, Outcome, TASKS_TIMEOUT, record};
 use super::users;
 
@@ -21,19 +22,47 @@ impl Operation<'_> {
     pub(super) async fn check_users(&self, moved: &VolumeMove) -> Outcome {
         for node in nodes(moved) {
             let facts = self.inspect_users(node, &moved.volumes).await?;
-            for container in facts.into_values().flat_map(|volume| volume.containers) {
-                if let Some(path) = users::transient_data(&*self.known()?, &container).pop()
-                    && !self.discards_anonymous
-                {
-                    return Err(MoveError::AnonymousData {
-                        container: container.name,
-                        host: self.host(node),
-                        path,
-                    });
+            let Some(data) = self.find_anonymous_data(node, &facts, users::transient_path)? else {
+                continue;
+            };
+            if moved.is_lock() {
+                let tables = self.known()?;
+                let known = tables.nodes.get(node);
+                if !known.is_some_and(|node| node.supports(Feature::KeptAnonymousVolumes)) {
+                    return Err(MoveError::LostByRestart(data));
                 }
+            } else if !self.discards_anonymous {
+                return Err(MoveError::LostByMove { data });
             }
         }
         Ok(())
+    }
+
+    /// Returns the first container in the facts of a node for which `find_path` has a result.
+    pub(super) fn find_anonymous_data(
+        &self,
+        node: &NodeId,
+        facts: &Facts,
+        find_path: impl Fn(&Tables, &TaskContainer) -> Option<String>,
+    ) -> Outcome<Option<AnonymousData>> {
+        let tables = self.known()?;
+        let mut containers = facts.values().flat_map(|volume| &volume.containers);
+        Ok(containers.find_map(|container| {
+            let path = find_path(&tables, container)?;
+            Some(AnonymousData { container: container.name.clone(), host: self.host(node), path })
+        }))
+    }
+
+    /// Like [`Self::find_anonymous_data`], for files that hide a part of `volume`.
+    pub(super) fn find_hidden_data(
+        &self,
+        node: &NodeId,
+        facts: &Facts,
+        volume: &str,
+    ) -> Outcome<Option<AnonymousData>> {
+        self.find_anonymous_data(node, facts, |tables, container| {
+            users::hidden_path(tables, container, volume)
+        })
     }
 
     /// Checks that no container will keep the volumes of `target` mounted after the stop. The node cannot replace the
@@ -117,6 +146,7 @@ impl Operation<'_> {
         let command = VolumeCommand::Inspect {
             volumes: volumes.iter().cloned().collect(),
             skips_files: true,
+            flushes: false,
         };
         without_standalone_writer(self.command(node, command).await?, self.host(node))
     }

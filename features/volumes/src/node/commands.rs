@@ -25,6 +25,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::backup::{export, export_spooled, import, spare_bytes};
 use super::baseline::Baseline;
 use super::budget::Budget;
+use super::change_times;
 use super::containers::{add_users, users};
 use super::handle::Handle;
 use super::host::{Engine, Preflight};
@@ -71,8 +72,8 @@ impl Volumes {
         preflight: impl Preflight,
     ) -> anyhow::Result<Value> {
         Ok(match command {
-            VolumeCommand::Inspect { volumes, skips_files } => {
-                json!(self.inspect(&volumes, skips_files, preflight.root()?).await?)
+            VolumeCommand::Inspect { volumes, skips_files, flushes } => {
+                json!(self.inspect(&volumes, skips_files, flushes, preflight.root()?).await?)
             }
             VolumeCommand::Check(check) => json!(preflight.check(*check).await?),
             VolumeCommand::Changes { copy } => json!(self.changes(&copy).await?),
@@ -149,6 +150,7 @@ impl Volumes {
         &self,
         names: &[String],
         skips_files: bool,
+        flushes: bool,
         root: (u32, u32),
     ) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
         let running = Arc::new(self.engine.running_containers().await?);
@@ -166,6 +168,9 @@ impl Volumes {
                 } else {
                     file_facts(&directory, &abandoned)?
                 };
+                if flushes && let Some(times) = &facts.change_times {
+                    change_times::flush(times, &Handle::root(&directory)?)?;
+                }
                 add_users(&mut facts, &volume.name, &running);
                 let spare_bytes = spare_bytes(&directory)?;
                 io::Result::Ok(VolumeFacts { labels: volume.labels, root, spare_bytes, ..facts })
@@ -363,6 +368,7 @@ fn file_facts(directory: &Path, abandoned: &CancellationToken) -> io::Result<Vol
     let mut facts = VolumeFacts::default();
     walk(&Handle::root(directory)?, |entry| {
         add_file(&mut facts, entry);
+        change_times::add(facts.change_times.get_or_insert_default(), entry);
         if abandoned.is_cancelled() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
     })?;
     Ok(facts)

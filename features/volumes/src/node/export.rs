@@ -139,7 +139,7 @@ fn set_name(
     builder.append(&header, data.as_slice())
 }
 
-fn archive_name(path: &Path) -> &[u8] {
+pub(super) fn archive_name(path: &Path) -> &[u8] {
     let inside = path.strip_prefix(ROOT).unwrap_or(path).as_os_str();
     if inside.is_empty() { ROOT_NAME } else { inside.as_bytes() }
 }

@@ -12,6 +12,7 @@ mod backup;
 mod backup_tests;
 mod baseline;
 mod budget;
+mod change_times;
 mod commands;
 mod compression;
 mod containers;

@@ -5,11 +5,13 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use swarmnet_docker_client::objects::MountPoint;
 use swarmnet_model::NodeState;
+use swarmnet_model::feature::Level;
 use swarmnet_model::volume_move::{
     END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX, ImportRequest, VolumeCommand, VolumeFacts,
 };
 use swarmnet_volumes::coordinator::{self, Nodes as _};
-use tokio::io::duplex;
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, duplex};
 use tokio::time::advance;
 
 use crate::clock::TICK;
@@ -18,34 +20,85 @@ use crate::database::{VOLUME, rows_in_archive};
 use crate::host::mount;
 use crate::operator::{receive, stack_file, stopping_export};
 
-#[tokio::test(start_paused = true)]
-async fn no_command_stops_a_task_with_files_in_an_anonymous_volume() {
-    let cluster = Cluster::with_database(None).await;
+/// Gives the task on n1 an anonymous volume without files, and returns its directory.
+fn add_anonymous_volume(cluster: &Cluster, path: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let source = directory.path().to_str().unwrap().to_owned();
     cluster.hosts["n1"].state().anonymous =
-        Some(MountPoint { source, ..mount(&"a".repeat(64), "/data/db") });
+        Some(MountPoint { source, ..mount(&"a".repeat(64), path) });
     fs::create_dir(directory.path().join("mount-point")).unwrap();
+    directory
+}
+
+#[track_caller]
+fn assert_fails_with<T>(outcome: anyhow::Result<T>, text: &str) {
+    let error = outcome.map(drop).unwrap_err().to_string();
+    assert!(error.contains(text), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_with_files_in_an_anonymous_volume_restarts_only_where_it_keeps_them() {
+    let cluster = Cluster::with_database(None).await;
+    let directory = add_anonymous_volume(&cluster, "/database");
+    fs::write(directory.path().join("table"), "rows").unwrap();
+    let archive = cluster.export().await.unwrap();
+    cluster.replace("n1", &archive).await.unwrap();
+
+    cluster.clients().rows_at_stops.clear();
+    assert_fails_with(cluster.move_to("n2").await, "at /database, which a move would lose");
+    assert_fails_with(cluster.replace("n2", &archive).await, "import on its own node");
+    cluster.hosts["n1"].state().level = Some(Level::MINIMUM);
+    cluster.settle().await;
+    let forced = ExportRequest { force: true, ..stopping_export() };
+    assert_fails_with(cluster.export_with(forced).await, "upgrade swarmnet on that node");
+    assert_fails_with(cluster.replace("n1", &archive).await, "upgrade swarmnet on that node");
+    cluster.settle().await;
+    assert!(cluster.clients().rows_at_stops.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_with_a_hidden_part_is_neither_exported_nor_replaced() {
+    let cluster = Cluster::with_database(None).await;
+    let directory = add_anonymous_volume(&cluster, "/data/db");
     let archive = cluster.export().await.unwrap();
 
     fs::write(directory.path().join("table"), "rows").unwrap();
     cluster.clients().rows_at_stops.clear();
-    for outcome in [
-        cluster.export().await.map(drop),
-        cluster.move_to("n2").await,
-        cluster.replace("n1", &archive).await,
-    ] {
-        let error = outcome.unwrap_err().to_string();
-        assert!(error.contains("has files in an anonymous volume at /data/db"), "{error}");
+    for stop in [true, false] {
+        let request = ExportRequest { stop, ..stopping_export() };
+        assert_fails_with(cluster.export_with(request).await, "at /data/db, which hides");
     }
-    cluster.export_with(ExportRequest { stop: false, ..stopping_export() }).await.unwrap();
-    assert!(cluster.notes.lock().unwrap().concat().contains("the archive lacks the files"));
+    assert_fails_with(cluster.replace("n1", &archive).await, "at /data/db, which would hide");
     cluster.settle().await;
     assert!(cluster.clients().rows_at_stops.is_empty());
-    cluster
-        .export_with(ExportRequest { discard_anonymous_volumes: true, ..stopping_export() })
-        .await
-        .unwrap();
+    cluster.export_with(ExportRequest { force: true, ..stopping_export() }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_export_beside_a_writer_fails_and_leaves_a_truncated_archive() {
+    let cluster = Cluster::with_database(None).await;
+    let request = ExportRequest { stop: false, ..stopping_export() };
+    let (mut client, server) = duplex(FRAME_BYTES_MAX);
+    let command =
+        coordinator::export(cluster.swarm(), request.clone(), cluster.node_of("n1"), server);
+    let mut frames = Vec::new();
+    let consumer = client.read_to_end(&mut frames);
+    cluster.run(async { Ok(tokio::join!(command, consumer).1?) }).await.unwrap();
+
+    let mut rest = frames.as_slice();
+    let mut archive = Vec::new();
+    let outcome = loop {
+        match coordinator::Frame::read(&mut rest).await.unwrap() {
+            coordinator::Frame::Data(data) => archive.extend(data),
+            coordinator::Frame::Note(text) => panic!("{text}"),
+            coordinator::Frame::Last(outcome) => break outcome,
+        }
+    };
+    assert_fails_with(outcome.map_err(anyhow::Error::msg), r#""rows" changed during the export"#);
+    let target = tempfile::tempdir().unwrap();
+    tar::Archive::new(archive.as_slice()).unpack(target.path()).unwrap_err();
+
+    cluster.export_with(ExportRequest { force: true, ..request }).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -198,7 +251,11 @@ async fn a_standalone_reader_on_the_target_is_refused_before_anything_stops() {
 #[tokio::test(start_paused = true)]
 async fn a_node_keeps_a_share_of_its_disk_from_the_spool() {
     let cluster = Cluster::with_database(None).await;
-    let inspect = VolumeCommand::Inspect { volumes: vec![VOLUME.to_owned()], skips_files: true };
+    let inspect = VolumeCommand::Inspect {
+        volumes: vec![VOLUME.to_owned()],
+        skips_files: true,
+        flushes: false,
+    };
     let mut answer = cluster.command(&cluster.node_of("n1"), inspect).await.unwrap();
     let facts: VolumeFacts = serde_json::from_value(answer[VOLUME].take()).unwrap();
     let disk = nix::sys::statvfs::statvfs(&cluster.hosts["n1"].mountpoint(VOLUME)).unwrap();

@@ -39,6 +39,8 @@ pub(crate) struct HostState {
     pub(crate) anonymous: Option<MountPoint>,
     /// True while a standalone container mounts the database's volume read-only.
     pub(crate) has_reader: bool,
+    /// Level of the node's program, if that is not this one.
+    pub(crate) level: Option<Level>,
 }
 
 struct Container {
@@ -156,7 +158,7 @@ impl Host {
         let mut description = NodeDescription {
             hostname: self.name.to_owned(),
             engine_version: Some("28.5.2".to_owned()),
-            level: Some(Level::current()),
+            level: Some(self.state().level.unwrap_or_else(Level::current)),
             ..NodeDescription::default()
         };
         for name in self.volume_names() {

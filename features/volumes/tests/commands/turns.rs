@@ -131,7 +131,8 @@ async fn no_lost_request_leaves_a_lock() {
     for step in 0.. {
         let cluster = Cluster::with_database(None).await;
         cluster.faults.plan(Fault::RequestLost, step);
-        let request = ExportRequest { volume: VOLUME.to_owned(), ..ExportRequest::default() };
+        let request =
+            ExportRequest { volume: VOLUME.to_owned(), force: true, ..ExportRequest::default() };
         let outcome = cluster.export_with(request).await;
         assert_eq!(cluster.tables().volume_records().moves, [], "step {step}");
         if cluster.faults.cancel() {
