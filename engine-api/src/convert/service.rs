@@ -104,6 +104,7 @@ pub(crate) fn service(service: &Service, with_defaults: bool) -> Value {
         is_spec_repeated: _,
         served: _,
         constraints_before_move: _,
+        had_several_replicas: _,
         extensions: _,
         images: _,
         endpoint: given,

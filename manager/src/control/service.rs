@@ -1,6 +1,7 @@
 //! Pure: service calls: create, update, roll back, remove.
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
+use swarmnet_model::rules::scale_up;
 use swarmnet_model::rules::service_versions::{self, NextVersion, has_newest_data};
 use swarmnet_model::{
     CallError, Code, IdSource, PublishMode, RegistryAccess, RegistryAuth, RegistryLogin,
@@ -63,6 +64,7 @@ pub(super) fn update(
     }
     check_spec(spec)?;
     check_surroundings(tables, spec, Some(id))?;
+    scale_up::check(tables, present, spec)?;
     let mut service = present.clone();
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     if *spec != present.spec || !has_newest_data(tables, present) {

@@ -2,6 +2,7 @@
 
 use swarmnet_model::JobStatus;
 use swarmnet_model::labels::compose;
+use swarmnet_model::task::container::{Mount, MountKind};
 
 use super::*;
 use crate::world::{START, World, port, show, spec};
@@ -360,4 +361,79 @@ fn the_bookkeeping_of_a_compose_deploy_is_no_version() {
     ];
     assert_eq!(notes.map(previous_image), ["nginx"; 3]);
     assert_eq!(previous_image(|spec| spec.labels.extend([("team".into(), "a".into())])), "two");
+}
+
+/// Updates the replicas of `web`, and stores the result. Returns the refusal, or an empty text.
+fn scale(world: &mut World, replicas: u64) -> String {
+    let version = world.tables.services[&ServiceId::from_text("web")].version.0;
+    match updated(world, version, |spec| spec.mode = ServiceMode::Replicated { replicas }) {
+        Ok(decision) => {
+            world.write(decision.changes);
+            String::new()
+        }
+        Err(error) => error.to_string(),
+    }
+}
+
+#[test]
+fn a_single_database_gets_no_second_replica() {
+    let mut world = World::given("service web image=redis:7 volume=rows");
+    let refusal = scale(&mut world, 2);
+    for part in ["mount rows at /data", "swarmnet.volumes.sticky=true", "rows-{{.Task.Slot}}"] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
+    assert_eq!(scale(&mut world, 0), "");
+    assert_eq!(scale(&mut world, 2), refusal);
+    for words in [
+        "image=nginx volume=rows",
+        "image=redis:7 volume=rows-{{.Task.Slot}}",
+        "image=redis:7 volume=rows swarmnet.volumes.sticky=true",
+        "image=redis:7 volume=rows swarmnet.volumes.sticky=false",
+    ] {
+        assert_eq!(scale(&mut World::given(&format!("service web {words}")), 2), "", "{words}");
+    }
+}
+
+#[test]
+fn only_a_writable_directory_for_all_replicas_prevents_a_scale_up() {
+    let bind = MountKind::Bind {
+        propagation: None,
+        non_recursive: false,
+        create_mountpoint: false,
+        read_only_non_recursive: false,
+        read_only_force_recursive: false,
+    };
+    for (source, read_only, is_refused) in
+        [("/srv/db", false, true), ("/srv/db", true, false), ("/srv/{{.Task.Slot}}", false, false)]
+    {
+        let mut world = World::given("service web");
+        let data = Mount {
+            kind: bind.clone(),
+            source: source.to_owned(),
+            read_only,
+            ..crate::world::mount("/var/lib/mysql")
+        };
+        world.edit("web", |service| service.spec.task.container.mounts.push(data.clone()));
+        assert_eq!(scale(&mut world, 2).contains("several replicas"), is_refused, "{source}");
+    }
+}
+
+#[test]
+fn a_database_that_has_had_several_replicas_gets_them_again() {
+    let mut world = World::given("service web image=redis:7 volume=rows replicas=3");
+    for replicas in [1, 0, 1, 3] {
+        assert_eq!(scale(&mut world, replicas), "", "{replicas}");
+    }
+}
+
+#[test]
+fn the_previous_spec_shows_the_replicas_of_a_service_without_a_record() {
+    let mut world = World::given("service web image=redis:7 volume=rows");
+    world.edit("web", |service| {
+        let mode = ServiceMode::Replicated { replicas: 3 };
+        service.previous_spec = Some(ServiceSpec { mode, ..service.spec.clone() });
+    });
+    for replicas in [0, 1, 2] {
+        assert_eq!(scale(&mut world, replicas), "", "{replicas}");
+    }
 }

@@ -303,6 +303,13 @@ fn served_versions_are_an_extension_of_their_service() {
     assert_eq!(extensions(&recorded, in_revisions), json!({"served": served, "tide": "a=b"}));
 }
 
+#[test]
+fn earlier_replicas_are_an_extension_of_their_service() {
+    let mut recorded = service();
+    recorded.had_several_replicas = true;
+    assert_eq!(extensions(&recorded, in_revisions), json!({"had-several-replicas": "true"}));
+}
+
 /// Reads an object with further fields, and checks that it can be stored again without them.
 fn with_plain_fields<T: Serialize + DeserializeOwned + PartialEq + Debug>(
     object: &T,

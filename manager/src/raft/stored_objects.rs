@@ -265,6 +265,7 @@ pub(super) fn service() -> Service {
         is_spec_repeated: false,
         served: Default::default(),
         constraints_before_move: Vec::new(),
+        had_several_replicas: false,
         extensions: Default::default(),
         images: Default::default(),
         endpoint: Some(service_endpoint()),

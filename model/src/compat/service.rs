@@ -15,6 +15,7 @@ const IMAGES: &str = "swarmnet.images=";
 // Names of extensions.
 const SERVED: &str = "served";
 const CONSTRAINTS_BEFORE_MOVE: &str = "constraints-before-move";
+const HAD_SEVERAL_REPLICAS: &str = "had-several-replicas";
 
 impl Serialize for Service {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -29,6 +30,7 @@ impl Serialize for Service {
         }
         put_json(&mut stored.extensions, SERVED, &self.served)?;
         put_json(&mut stored.extensions, CONSTRAINTS_BEFORE_MOVE, &self.constraints_before_move)?;
+        put_json(&mut stored.extensions, HAD_SEVERAL_REPLICAS, &self.had_several_replicas)?;
         Self::serialize(&stored, serializer)
     }
 }
@@ -58,6 +60,7 @@ impl<'de> Deserialize<'de> for Service {
             CONSTRAINTS_BEFORE_MOVE,
             &mut service.constraints_before_move,
         );
+        read_json(&mut service.extensions, HAD_SEVERAL_REPLICAS, &mut service.had_several_replicas);
         Ok(service)
     }
 }

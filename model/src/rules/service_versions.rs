@@ -7,6 +7,7 @@
 use std::mem;
 use std::time::Duration;
 
+use super::scale_up::has_had_several_replicas;
 use super::service_images;
 use super::task_history::deciding_of;
 use super::up_to_date::{is_up_to_date, runs_the_same};
@@ -58,6 +59,10 @@ pub fn replace(tables: &Tables, service: &mut Service, next: NextVersion<'_>, no
     // The records come first: only the unchanged service tells which tasks belong to the present version.
     service_images::record(tables, service);
     record_served(tables, service, now);
+    // New data are taken while a log entry is applied, where the previous release must compute the same service.
+    if !matches!(next, NextVersion::Data(..)) {
+        service.had_several_replicas = has_had_several_replicas(tables, service);
+    }
     match next {
         NextVersion::Spec(spec) => take_spec(tables, service, spec, now),
         NextVersion::Data(object, revision) => {

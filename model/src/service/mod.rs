@@ -130,6 +130,9 @@ pub struct Service {
     /// Constraints that the last move of a volume has replaced, for a move back.
     #[serde(default, skip_serializing)]
     pub constraints_before_move: Vec<String>,
+    /// True if an earlier version had several replicas; see `model/src/rules/scale_up.rs`.
+    #[serde(default, skip_serializing)]
+    pub had_several_replicas: bool,
     #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
@@ -156,6 +159,7 @@ impl Service {
             images: ServiceImages::default(),
             served: ServedVersions::default(),
             constraints_before_move: Vec::new(),
+            had_several_replicas: false,
             extensions: Extensions::new(),
         }
     }

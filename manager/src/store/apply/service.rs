@@ -54,6 +54,7 @@ impl TableWriter<'_> {
         changed.images = service.images.clone();
         changed.served = service.served;
         changed.constraints_before_move = service.constraints_before_move.clone();
+        changed.had_several_replicas = service.had_several_replicas;
         changed.extensions = service.extensions.clone();
         changed.registry = service.registry.clone();
         changed.update_status = service.update_status.clone();
