@@ -57,6 +57,9 @@ pub struct VolumeSettings {
 pub struct Container {
     pub id: String,
     pub name: String,
+    /// Empty unless this is a container of Docker Compose.
+    #[serde(default)]
+    pub hostname: String,
     pub owner: Owner,
     pub is_running: bool,
     pub mounts: Vec<ContainerMount>,

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use swarmnet_model::ContainerSpec;
+use swarmnet_model::labels::compose::OWN_NAME;
 
 /// Path of the file in containers.
 pub const TARGET: &str = "/etc/hosts";
@@ -49,8 +50,9 @@ pub(crate) fn hosts(
     }
     // Docker adds the part before the first dot as an alias.
     let short = hostname.split_once('.').map(|(short, _)| format!(" {short}")).unwrap_or_default();
+    let own = spec.labels.get(OWN_NAME).map(|name| format!(" {name}")).unwrap_or_default();
     for address in addresses.iter().filter(|address| has_ipv6 || address.is_ipv4()) {
-        _ = writeln!(text, "{address}\t{hostname}{short}");
+        _ = writeln!(text, "{address}\t{hostname}{short}{own}");
     }
     text
 }
@@ -80,5 +82,7 @@ mod tests {
         assert!(with_domain.ends_with("10.0.2.7\ta.example.org a\n"));
         spec.sysctls.insert("net.ipv6.conf.all.disable_ipv6".to_owned(), "1".to_owned());
         assert!(!file("peer-1", &spec, true).contains("::1"));
+        spec.labels.insert(OWN_NAME.to_owned(), "web".to_owned());
+        assert!(file("peer-1", &spec, true).ends_with("10.0.2.7\tpeer-1 web\n"));
     }
 }

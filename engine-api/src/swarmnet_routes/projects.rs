@@ -155,6 +155,8 @@ async fn ask_engine(
                 .as_str()
                 .unwrap_or_default()
                 .clone_into(&mut container.image_name);
+            let hostname = details["Config"]["Hostname"].as_str().unwrap_or_default();
+            hostname.clone_into(&mut container.hostname);
             container.failing_health_test = failing_health_test(&details);
         }
         if !images.contains_key(&listed.image_id) {
@@ -218,6 +220,7 @@ fn describe(
     Container {
         id: listed.id.clone(),
         name: listed.name().to_owned(),
+        hostname: String::new(),
         owner,
         is_running: !["exited", "created", "dead"].contains(&listed.state.as_str()),
         mounts,

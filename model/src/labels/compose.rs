@@ -1,4 +1,4 @@
-//! Pure: the labels of `swarmnet compose deploy` that managers read.
+//! Pure: the labels of `swarmnet compose deploy` that managers and agents read.
 
 use super::Labels;
 
@@ -8,6 +8,8 @@ pub const PREFIX: &str = "compose.swarmnet.";
 pub const DEPENDS_ON: &str = "compose.swarmnet.depends-on";
 /// Label of a container, which a deploy increases to start a service that has ended.
 pub const START: &str = "compose.swarmnet.start";
+/// Label of a container, with a name that resolves to the container itself, as its host name does.
+pub const OWN_NAME: &str = "compose.swarmnet.own-name";
 
 /// True if a name in the label `swarmnet.after` comes from `depends_on`.
 pub fn depends_on(labels: &Labels, name: &str) -> bool {

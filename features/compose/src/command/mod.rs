@@ -24,7 +24,7 @@ use crate::convert::{Input, convert, stack_file};
 use crate::host::{DeployOptions, Host, ProjectOptions};
 use crate::observed::Observed;
 use crate::plan::images::choose_all;
-use crate::plan::{Plan, facts, plan, pulls};
+use crate::plan::{Plan, facts, hostnames, plan, pulls};
 
 const INPUT_BYTES_MAX: u64 = 64 << 20;
 
@@ -137,6 +137,7 @@ pub fn print_stack(
     // Without a daemon, it is unknown whether a new alias would restart a service.
     facts.container_names.retain(|_, _| !observed.inventory.nodes.is_empty());
     let mut conversion = convert(&input, &facts);
+    hostnames::assign(&mut conversion.stack, project, &observed, &mut BTreeMap::new());
     if conversion.nodes.values().any(|node| *node == observed.hostname) {
         target::check(host, args)?;
     }

@@ -59,6 +59,8 @@ pub(crate) struct Attachment {
 pub(crate) struct ContainerSpec {
     pub(crate) image: String,
     #[serde(deserialize_with = "nullable")]
+    pub(crate) hostname: String,
+    #[serde(deserialize_with = "nullable")]
     pub(crate) labels: Labels,
     #[serde(deserialize_with = "nullable")]
     pub(crate) mounts: Vec<Mount>,

@@ -17,6 +17,9 @@ pub(crate) struct Record {
     /// Names that the containers of each service have under Docker Compose.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) container_names: BTreeMap<String, BTreeSet<String>>,
+    /// Host names that services with mounts have taken over from a container.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) hostnames: BTreeMap<String, String>,
     /// Id of the node whose containers and networks are still to be replaced.
     pub(crate) unfinished_takeover: Option<String>,
 }

@@ -21,7 +21,7 @@ const DIGEST_BYTES: usize = 8;
 const DEFAULT_REPLICAS: u64 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     Create,
     Restart,
     /// The deployed service has no record of its deploy, as after another tool.

@@ -6,6 +6,7 @@ mod constraints;
 mod data;
 pub(crate) mod facts;
 mod files;
+pub(crate) mod hostnames;
 pub(crate) mod images;
 mod network_changes;
 mod networks;
@@ -75,7 +76,8 @@ pub(crate) fn plan(input: &Input, observed: &Observed, options: &DeployOptions) 
     files::keep_modes(&mut conversion, project, observed);
     let stack = read_stack(&conversion.stack, &mut conversion.report);
     // The digests cover what comes before, and nothing that differs between a first and a second deploy.
-    let changes = changes::mark(&mut conversion, &stack, observed);
+    let mut changes = changes::mark(&mut conversion, &stack, observed);
+    let hostnames = hostnames::assign(&mut conversion.stack, project, observed, &mut changes);
     let inline_files = files::supply(&mut conversion, project, observed);
     let takeover = takeover::plan(&mut conversion, &stack, observed);
     takeover::check_predecessors(project, observed, &facts, &pulls, &mut conversion.report);
@@ -89,6 +91,7 @@ pub(crate) fn plan(input: &Input, observed: &Observed, options: &DeployOptions) 
     let record = Record {
         images: images::record(&stack),
         container_names: facts::names_to_record(&project.name, &facts),
+        hostnames,
         unfinished_takeover: takeover.origin.clone(),
         ..data::record(&stack, &conversion, observed)
     };

@@ -120,6 +120,8 @@ pub(super) fn check_predecessors(
                 // `images.rs` keeps the image.
                 image_name: _,
                 image,
+                // `hostnames.rs` keeps it.
+                hostname: _,
                 // `facts.rs` makes it an alias.
                 name,
                 failing_health_test,

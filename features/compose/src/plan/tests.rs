@@ -122,7 +122,11 @@ impl World {
                 "Labels": labels,
                 "Mode": mode,
                 "TaskTemplate": {
-                    "ContainerSpec": {"Image": stack.image_of(key), "Mounts": Vec::from_iter(mounts)},
+                    "ContainerSpec": {
+                        "Image": stack.image_of(key),
+                        "Hostname": plan.stack["services"][key]["hostname"],
+                        "Mounts": Vec::from_iter(mounts),
+                    },
                     "Networks": Vec::from_iter(members(&plan.stack["services"][key]["networks"]).map(|(_, network)| json!({"Aliases": network["aliases"]}))),
                     "Placement": {"Constraints": Vec::from_iter(service.constraints())},
                 },
@@ -796,6 +800,52 @@ fn the_name_of_the_old_container_stays_but_restarts_no_earlier_service() {
     world.observed.services.clear();
     assert_eq!(aliases(world.deploy()), json!(["shop-db-1"]));
     assert!(world.observed.record.container_names.is_empty(), "this name needs no record");
+}
+
+#[test]
+fn only_a_single_replica_gets_a_host_name() {
+    let mut world = World::new(json!({
+        "queue": {}, "named": {"hostname": "own"}, "many": {"scale": 2}, "host": {"network_mode": "host"},
+    }));
+    let services = world.deploy();
+    let names = ["queue", "named", "many", "host"].map(|key| services[key]["hostname"].as_str());
+    assert_eq!(names, [Some("shop-queue-replica-{{.Task.Slot}}"), Some("own"), None, None]);
+    world.project["services"]["queue"] = json!({"healthcheck": {"test": ["CMD", "true"]}});
+    world.project["services"]["named"] = json!({});
+    let edited = world.deploy();
+    assert_eq!(edited["queue"]["hostname"], services["queue"]["hostname"]);
+    assert_eq!(edited["named"]["hostname"], "shop-named-replica-{{.Task.Slot}}");
+}
+
+#[test]
+fn the_host_name_of_the_old_container_stays() {
+    let hostname = "0123456789ab";
+    let mut world = World::new(json!({"db": mounting("data")}));
+    world.project["services"]["db"]["healthcheck"] = json!({"test": ["CMD", "true"]});
+    let old = container(Owner::Compose("db".into()), "shop_data");
+    let old = Container { hostname: hostname.into(), ..old };
+    world.observed.inventory.nodes[0].containers.push(old);
+    let first = world.deploy();
+    assert_eq!(first["db"]["hostname"], hostname);
+    assert_eq!(first["db"]["labels"]["compose.swarmnet.own-name"], "db");
+    world.observed.inventory.nodes[0].containers.clear();
+    world.observed.record.hostnames.clear();
+    assert_eq!(world.deploy()["db"]["hostname"], hostname, "the spec has it");
+    world.observed.services.clear();
+    assert_eq!(world.deploy()["db"]["hostname"], hostname, "the record has it");
+}
+
+#[test]
+fn a_service_without_a_host_name_keeps_that_of_its_task_from_the_next_restart() {
+    let mut world = World::new(json!({"db": mounting("data")}));
+    world.deploy();
+    world.observed.services[0].spec.task_template.container_spec.hostname.clear();
+    let task = container(Owner::Stack("db".into()), "shop_data");
+    let task = Container { id: "0123456789abcdef".into(), is_running: true, ..task };
+    world.observed.inventory.nodes[0].containers.push(task);
+    assert_eq!(world.deploy()["db"]["hostname"], Value::Null);
+    world.project["services"]["db"]["user"] = json!("other");
+    assert_eq!(world.deploy()["db"]["hostname"], "0123456789ab");
 }
 
 #[test]

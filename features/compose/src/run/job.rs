@@ -132,6 +132,7 @@ fn remove_server_settings(container: &mut Value, names: &[String]) {
     remove_variable(container, ROUTE_VARIABLE);
     // In `run db psql -h db`, the name must lead to the server.
     take(container, "Hostname");
+    take(&mut container["Labels"], labels::compose::OWN_NAME);
     if let Some(hosts) = container.get_mut("Hosts").and_then(Value::as_array_mut) {
         hosts.retain(|host| names.iter().all(|name| *host != format!("127.0.0.1 {name}")));
     }
