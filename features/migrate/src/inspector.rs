@@ -28,7 +28,7 @@ use super::record::{MigrationFolder, Progress};
 use super::replicas::{Replicas, is_data_path, is_on_node};
 use crate::host::Settings;
 
-const TASK_LABEL: &str = "com.docker.swarm.task.name";
+pub(super) const TASK_LABEL: &str = "com.docker.swarm.task.name";
 const CONNECT_TIME: Duration = Duration::from_secs(1);
 const PORTS_AT_ONCE: usize = 256;
 /// Time limit for answers that may need a manager or a volume plugin.

@@ -24,6 +24,7 @@ mod anonymous_volumes;
 pub mod command;
 mod command_watch;
 mod containers;
+mod databases;
 mod docker_node;
 mod empty_network;
 mod firewall;

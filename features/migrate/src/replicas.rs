@@ -7,9 +7,13 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::name::short_list;
+use swarmnet_model::rules::bind_sources;
+use swarmnet_model::rules::databases::holds_database;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::task::container::{Mount, MountKind};
-use swarmnet_model::{Node, NodeId, NodeState, Service, ServiceId, ServiceMode, Tables, Task};
+use swarmnet_model::{
+    Node, NodeId, NodeState, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Task,
+};
 
 /// Paths of a host that containers mount for sockets, devices and the time.
 const SYSTEM_PATHS: [&str; 7] =
@@ -38,6 +42,11 @@ pub(super) struct Slot {
 
 pub(super) fn is_data_path(path: &Path) -> bool {
     !SYSTEM_PATHS.iter().any(|system| path.starts_with(system))
+}
+
+/// True for the source of a bind mount that may have the data of one application.
+pub(super) fn is_data_directory(source: &str) -> bool {
+    is_data_path(Path::new(source)) && bind_sources::has_data(source)
 }
 
 /// True unless a volume with this driver and `device` is on the network. A `device` that is a path may be
@@ -137,10 +146,41 @@ pub(super) fn notes(tables: &Tables) -> Vec<String> {
             ),
             (Some(volume), _, false) => format!("{name} keeps data in the volume {volume} on {left_out}, and waits until that node has migrated"),
             (None, Some(source), false) => format!("{name} may start on another node, without its files in {source} on {left_out}"),
-            (None, ..) => continue,
+            (None, ..) => match unnamed_data(spec) {
+                Some(place) if left_out.is_empty() => format!(
+                    "{name} keeps data in {place} on {all}. From now on it waits for a failed node, unless the \
+                     data is on shared storage"
+                ),
+                Some(_) | None => continue,
+            },
         });
     }
     notes
+}
+
+/// Describes the first bind mount or anonymous volume in a spec that makes a task wait for its node.
+fn unnamed_data(spec: &ServiceSpec) -> Option<String> {
+    let container = &spec.task.container;
+    let sticky = spec.options().sticky_volumes;
+    let is_single = matches!(spec.mode, ServiceMode::Replicated { replicas: 1 });
+    let mut written = container.mounts.iter().filter(|mount| !mount.read_only);
+    let place = written.find_map(|mount| {
+        let is_database = holds_database(container, &mount.target, false);
+        match mount.kind {
+            MountKind::Bind { .. } if is_single && is_data_directory(&mount.source) => {
+                (is_database || sticky == Some(true)).then(|| mount.source.clone())
+            }
+            MountKind::Volume { .. } if mount.source.is_empty() && is_database => {
+                Some(format!("an anonymous volume at {}", mount.target))
+            }
+            MountKind::Bind { .. }
+            | MountKind::Volume { .. }
+            | MountKind::Tmpfs { .. }
+            | MountKind::Image { .. }
+            | MountKind::Npipe => None,
+        }
+    });
+    place.filter(|_| sticky != Some(false))
 }
 
 impl Replicas {

@@ -37,7 +37,8 @@ pub(crate) fn keeps_every_row(engine: Engine) {
     );
 
     let said = swarm.line("master", "swarmnet migrate --yes");
-    assert_contains(&said, "takes over the anonymous volume");
+    assert_contains(&said, "anonymous keeps data in an anonymous volume at /var/lib/mysql. From");
+    assert_contains(&said, "bind keeps data in /etc/docker/bind on node02");
     assert!(!said.contains("device keeps data"), "a volume with a device holds no task: {said}");
     each(
         swarm,

@@ -20,6 +20,7 @@ use super::terminal::{count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
 use crate::advice::source_address_notes;
+use crate::databases;
 use crate::docker_node::DockerNode;
 use crate::firewall::NodeFirewall;
 use crate::host::{MigrationOptions, Settings};
@@ -77,12 +78,7 @@ pub async fn run(config: &Settings, args: &MigrationOptions) -> anyhow::Result<(
             );
         }
     }
-    for (task, volumes) in inventory.anonymous_volumes() {
-        let note = |(path, name)| {
-            format!("the next task of {task} takes over the anonymous volume {name} at {path}")
-        };
-        print_notes(config, &volumes.iter().map(note).collect::<Vec<_>>());
-    }
+    print_notes(config, &databases::notes(&engine, node.is_manager && !is_late).await?);
     if node.is_manager && !is_late {
         return on_manager(config, args, &node, blockers).await;
     }
