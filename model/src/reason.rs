@@ -49,6 +49,8 @@ pub enum NodeReason {
     Silent,
     /// The tables come from a backup, and the node has had no session since.
     Restored,
+    /// The node was ready under the previous leader, and has had no session with this one.
+    Awaited,
 }
 
 impl NodeReason {
@@ -60,6 +62,7 @@ impl NodeReason {
             Self::Overdue => "its daemon sends no heartbeats",
             Self::Silent => "it answers neither by heartbeats nor on the data path",
             Self::Restored => "it has not reported since the restore",
+            Self::Awaited => "Node moved to \"unknown\" state due to leadership change in cluster",
         }
     }
 }

@@ -26,6 +26,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use ipnetwork::Ipv4Network;
 use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::labels::egress_source::SourceAddresses;
@@ -53,6 +55,7 @@ use crate::session::assignment::{Assignment, GenerationMap, locked};
 use crate::session::error::{SessionError, call, next_message};
 pub use crate::session::parts::SessionParts;
 use crate::session::reader::SessionReader;
+use crate::slot_data::MountRecords;
 
 /// First and longest wait after an attempt with every manager failed. Docker's agents wait up to 8
 /// s; here a node should have its tasks soon after the network is back.
@@ -223,7 +226,7 @@ impl Sessions {
         let request = v1::SessionRequest {
             description: document::encode(&self.description),
             advertise_addr: self.parts.advertise_addr.map(|a| a.to_string()).unwrap_or_default(),
-            writers: writers(&self.parts.views.borrow().view),
+            writers: writers(&self.parts.views.borrow().view, &self.parts.reporter),
         };
         let opened = call("Session", CALL_DEADLINE, client.session(request)).await?;
         let mut stream = opened.into_inner();
@@ -279,7 +282,7 @@ impl Sessions {
 
     fn describe(&self) -> NodeDescription {
         let facts = self.parts.facts.borrow();
-        describe(&self.parts.daemon, facts.as_ref(), self.node_facts().read(), &self.description)
+        self.node_facts().describe(&self.parts.daemon, facts.as_ref(), &self.description)
     }
 
     fn node_facts(&self) -> NodeFactChannels {
@@ -290,6 +293,7 @@ impl Sessions {
             certificate: certificate.clone(),
             encryption,
             devices: devices.clone(),
+            mount_records: self.parts.mount_records.clone(),
             egress_sources: wiring.egress_sources(),
             host_network: wiring.floating().host(),
         }
@@ -306,11 +310,23 @@ struct NodeFactChannels {
     certificate: watch::Receiver<NodeCertificate>,
     encryption: watch::Receiver<Option<NodeEncryption>>,
     devices: watch::Receiver<Devices>,
+    mount_records: watch::Receiver<MountRecords>,
     egress_sources: watch::Receiver<SourceAddresses>,
     host_network: watch::Receiver<HostNetwork>,
 }
 
 impl NodeFactChannels {
+    fn describe(
+        &mut self,
+        daemon: &DaemonFacts,
+        facts: Option<&EngineFacts>,
+        previous: &NodeDescription,
+    ) -> NodeDescription {
+        let mut description = describe(daemon, facts, self.read(), previous);
+        description.volumes.unnamed = self.mount_records.borrow_and_update().report();
+        description
+    }
+
     fn read(&mut self) -> NodeFacts {
         NodeFacts {
             routes: self.routes.borrow_and_update().clone(),
@@ -402,13 +418,24 @@ impl SessionCalls {
         mut commands: mpsc::Receiver<ProbeCommand>,
         checkup: &Checkup,
     ) -> Result<std::convert::Infallible, SessionError> {
+        /// A question about lost nodes must not wait for a health check, or the leader takes them for silent.
+        const TESTS_AT_ONCE: usize = 4;
         let mut client = self.client.clone();
+        let mut tests = FuturesUnordered::new();
         loop {
-            let command = commands.recv().await.ok_or(SessionError::Ended)?;
-            info!(test = command.test, "connectivity test");
-            let report = checkup.report(&command).await;
-            let request = v1::ProbedRequest { report: document::encode(&report) };
-            call("Probed", CALL_DEADLINE, client.probed(request)).await?;
+            tokio::select! {
+                command = commands.recv(), if tests.len() < TESTS_AT_ONCE => {
+                    let command = command.ok_or(SessionError::Ended)?;
+                    if command.lost_nodes.is_empty() {
+                        info!(test = command.test, "connectivity test");
+                    }
+                    tests.push(async move { checkup.report(&command).await });
+                }
+                Some(report) = tests.next() => {
+                    let request = v1::ProbedRequest { report: document::encode(&report) };
+                    call("Probed", CALL_DEADLINE, client.probed(request)).await?;
+                }
+            }
         }
     }
 
@@ -421,9 +448,8 @@ impl SessionCalls {
     ) -> Result<std::convert::Infallible, SessionError> {
         let mut client = self.client.clone();
         loop {
-            let own = node_facts.read();
             let mut present =
-                describe(&self.daemon, facts.borrow_and_update().as_ref(), own, &described);
+                node_facts.describe(&self.daemon, facts.borrow_and_update().as_ref(), &described);
             present.volumes.empty_after_stop.clone_from(&empty_volumes.borrow_and_update());
             if present != described {
                 let request = v1::DescribeRequest {
@@ -440,6 +466,7 @@ impl SessionCalls {
                 changed = node_facts.certificate.changed() => changed,
                 changed = node_facts.encryption.changed() => changed,
                 changed = node_facts.devices.changed() => changed,
+                changed = node_facts.mount_records.changed() => changed,
                 changed = node_facts.egress_sources.changed() => changed,
                 changed = node_facts.host_network.changed() => changed,
             };
@@ -453,16 +480,22 @@ fn heartbeat_period(period_ms: u64) -> Duration {
 }
 
 /// Returns the numbered tasks of a view that write local volumes, or have done so.
-fn writers(view: &NodeView) -> Vec<v1::VolumeWriter> {
+fn writers(view: &NodeView, reporter: &Reporter) -> Vec<v1::VolumeWriter> {
     let tasks = swarmnet_model::view::tasks(view).map(|assigned| &assigned.task);
     let started = tasks
         .filter(|task| task.slot > 0 && task.desired_state != swarmnet_model::DesiredState::Ready);
     let writers = started.flat_map(|task| {
-        let writer = |volume| v1::VolumeWriter {
+        // A view does not repeat the node's own reports about a live task.
+        let own_state = reporter.status(&task.id).map(|status| status.state);
+        let has_run = task.has_run() || own_state >= Some(swarmnet_model::TaskState::Starting);
+        let writer = move |volume| v1::VolumeWriter {
             volume,
             task_id: task.id.to_string(),
             created_at: task.logical_time().0,
             is_live: task.is_live(),
+            service_name: task.service_name.clone(),
+            slot: task.slot,
+            has_run,
         };
         local_volumes::written_by(task).filter(|name| name.len() <= 255).map(writer)
     });

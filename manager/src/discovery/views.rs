@@ -12,8 +12,8 @@ use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
-    Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeView, Service,
-    ServiceId, Tables, Task, TaskId, TaskState, policy,
+    Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeReason, NodeState, NodeView,
+    Service, ServiceId, Tables, Task, TaskId, TaskState, policy,
 };
 
 use super::peers::{WantedFacts, peers};
@@ -312,7 +312,8 @@ impl NodeViews {
                 });
                 (
                     node.status.state == NodeState::Down,
-                    node.status.reason,
+                    // A change of leader affects no backend.
+                    node.status.reason.filter(|reason| *reason != NodeReason::Awaited),
                     node.is_stopping(),
                     node.has_handed_over(),
                     platform,

@@ -55,7 +55,6 @@ pub fn is_widespread(silent: usize, nodes: usize) -> bool {
 /// rest.
 const STATUSES_PER_ENTRY: usize = 2_000;
 
-const LEADER_CHANGED: &str = "Node moved to \"unknown\" state due to leadership change in cluster";
 const AWAY: &str = "its daemon has ended, or restarts";
 const LOST: &str = "heartbeat failure";
 const SILENT: &str = "heartbeat failure for node in \"unknown\" state";
@@ -76,7 +75,7 @@ fn expected_status(status: &NodeStatus, seen: SessionState) -> Option<NodeStatus
     match (seen, status.state) {
         (SessionState::Alive { addr }, _) => Some(NodeStatus::new(NodeState::Ready, "", addr)),
         (SessionState::Awaited, NodeState::Ready | NodeState::Disconnected) => {
-            next(NodeState::Unknown, LEADER_CHANGED)
+            because(NodeState::Unknown, NodeReason::Awaited)
         }
         (SessionState::Away, NodeState::Ready | NodeState::Disconnected) => {
             next(NodeState::Unknown, AWAY)

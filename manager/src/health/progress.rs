@@ -6,7 +6,7 @@ use swarmnet_model::diagnostics::health::{Finding, InProgress, Severity};
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::job_runs::{JobRun, RunResult};
 use swarmnet_model::rules::up_to_date::is_up_to_date;
-use swarmnet_model::{Node, NodeId, NodeState, Service, Task, TaskState, UpdateState};
+use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Task, TaskState, UpdateState};
 
 use super::evidence::Evidence;
 use super::ports;
@@ -14,7 +14,8 @@ use super::slots::{self, Condition};
 
 /// True for a node that has not opened its session with a new leader yet.
 pub(super) fn is_connecting(node: &Node) -> bool {
-    node.status.state == NodeState::Unknown && node.status.reason.is_none()
+    node.status.state == NodeState::Unknown
+        && matches!(node.status.reason, None | Some(NodeReason::Awaited))
 }
 
 /// Returns the operations in progress, without those of services that have a fault.

@@ -41,12 +41,16 @@ pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<S
         return None;
     }
     let name = local_volumes::awaited_by(tables, task).into_iter().next()?;
-    Some(format!("local volume {name} may be on a node that has not reported since the restore"))
+    Some(format!("local volume {name} may be on a node that has not reported to the leader yet"))
 }
 
-/// True while a node may yet report that a volume has moved since the backup.
+/// True while a node may yet report that a volume has moved since a backup or a snapshot. A new leader cannot tell
+/// whether its tables are from a snapshot, so it waits for the workers. It does not wait for the leader that has failed.
 pub(super) fn awaits_restored_nodes(tables: &Tables) -> bool {
-    tables.nodes.values().any(|node| node.status.reason == Some(NodeReason::Restored))
+    tables.nodes.values().any(|node| {
+        node.status.reason == Some(NodeReason::Restored)
+            || node.status.reason == Some(NodeReason::Awaited) && node.manager.is_none()
+    })
 }
 
 /// True if no task has the volumes of a move at either of its nodes.

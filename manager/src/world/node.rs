@@ -57,6 +57,13 @@ pub(super) fn node(id: &str, last: u8, words: &[&str]) -> Node {
                         node.status.addr,
                     )
                 }
+                "awaited" => {
+                    node.status = NodeStatus::with_reason(
+                        NodeState::Unknown,
+                        swarmnet_model::NodeReason::Awaited,
+                        node.status.addr,
+                    )
+                }
                 "unknown" => node.status.state = NodeState::Unknown,
                 "pause" => node.spec.availability = Availability::Pause,
                 "drain" => node.spec.availability = Availability::Drain,

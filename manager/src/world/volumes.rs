@@ -62,19 +62,30 @@ impl World {
                     ),
                 }))
             }
-            ["written", volume, id] => {
-                let writer = VolumeWriter {
-                    volume: volume.into(),
-                    task_id: "unknown".into(),
-                    created_at: self.now.0,
-                    is_live: true,
-                };
+            ["written", volume, id, ref details @ ..] => {
+                let writer = self.reported_writer(volume, details);
                 restored::volumes(&self.tables, &NodeId::from_text(id), &[writer], self.now)
             }
             _ => panic!("no such event: volume {words:?}"),
         };
         self.write(changes);
         String::new()
+    }
+
+    /// Returns a running task `db.1` that the tables do not know, unless the details say otherwise.
+    fn reported_writer(&self, volume: &str, details: &[&str]) -> VolumeWriter {
+        let value = |key: &str| details.iter().find_map(|word| word.strip_prefix(key));
+        let age: i64 = value("age=").map_or(0, |seconds| seconds.parse().unwrap());
+        let second = self.now.plus(std::time::Duration::from_secs(1)).0 - self.now.0;
+        VolumeWriter {
+            volume: volume.into(),
+            task_id: value("task=").unwrap_or("unknown").into(),
+            created_at: self.now.0 - age * second,
+            is_live: !details.contains(&"stopped"),
+            service_name: value("service=").unwrap_or("db").into(),
+            slot: value("slot=").map_or(1, |slot| slot.parse().unwrap()),
+            has_run: !details.contains(&"unstarted"),
+        }
     }
 
     fn volume_lines(&self) -> String {

@@ -24,15 +24,18 @@ const TASK_CODES: [(TaskReason, &str); 12] = [
     (TaskReason::NodeLost, " [node-lost]"),
 ];
 
-const NODE_CODES: [(NodeReason, &str); 6] = [
+const NODE_CODES: [(NodeReason, &str); 7] = [
     (NodeReason::Left, " [left]"),
     (NodeReason::Moving, " [moving]"),
     (NodeReason::LeftOut, " [left-out]"),
     (NodeReason::Overdue, " [overdue]"),
     (NodeReason::Silent, " [silent]"),
     (NodeReason::Restored, " [restored]"),
+    (NodeReason::Awaited, " [awaited]"),
 ];
 
+/// Stands before the code, which the previous release expects at the end.
+const REACHED_MARK: &str = " [reached]";
 const DIGEST_MARK: &str = " [image ";
 
 /// Parts of the engine's errors for an image that cannot be pulled.
@@ -62,6 +65,9 @@ fn node_reason_of_text(message: &str) -> Option<NodeReason> {
         "node left the swarm" => Some(NodeReason::Left),
         "it has not moved over from Docker Swarm yet" => Some(NodeReason::Moving),
         "it was left out of the move from Docker Swarm" => Some(NodeReason::LeftOut),
+        "Node moved to \"unknown\" state due to leadership change in cluster" => {
+            Some(NodeReason::Awaited)
+        }
         _ => None,
     }
 }
@@ -132,7 +138,8 @@ impl<'de> Deserialize<'de> for TaskStatus {
 impl Serialize for NodeStatus {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let reason = self.reason.filter(|_| self.reason != node_reason_of_text(&self.message));
-        let message = with_code(&self.message, reason, &NODE_CODES);
+        let mark = if self.is_reached { REACHED_MARK } else { "" };
+        let message = with_code(&format!("{}{mark}", self.message), reason, &NODE_CODES);
         Self::serialize(&Self { message, ..*self }, serializer)
     }
 }
@@ -141,6 +148,7 @@ impl<'de> Deserialize<'de> for NodeStatus {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut status = Self::deserialize(deserializer)?;
         let coded = take_code(&mut status.message, &NODE_CODES);
+        status.is_reached = take_code(&mut status.message, &[((), REACHED_MARK)]).is_some();
         status.reason = status.reason.or(coded).or_else(|| node_reason_of_text(&status.message));
         Ok(status)
     }
@@ -149,6 +157,17 @@ impl<'de> Deserialize<'de> for NodeStatus {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reached_node_is_marked_in_the_message_before_the_code() {
+        let mut status =
+            NodeStatus::new(crate::NodeState::Unknown, "message", [10, 0, 0, 1].into());
+        status.reason = Some(NodeReason::Silent);
+        status.is_reached = true;
+        let stored = serde_json::to_value(&status).unwrap();
+        assert_eq!(stored["message"], "message [reached] [silent]");
+        assert_eq!(serde_json::from_value::<NodeStatus>(stored).unwrap(), status);
+    }
 
     #[test]
     fn an_image_digest_is_stored_in_the_message_before_the_code() {

@@ -66,6 +66,9 @@ impl Cluster {
             task_id: task.id.to_string(),
             created_at: task.logical_time().0,
             is_live: task.is_live(),
+            service_name: task.service_name.clone(),
+            slot: task.slot,
+            has_run: task.has_run(),
         }));
         let changes = restored::volumes(&self.tables(), id, &writers, self.clock.now());
         self.leader().write(changes);

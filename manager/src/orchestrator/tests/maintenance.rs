@@ -245,6 +245,9 @@ impl Maintenance {
                 task_id: task.id.to_string(),
                 created_at: task.created_at.0,
                 is_live: running.iter().any(|other| other.id == task.id),
+                service_name: task.service_name.clone(),
+                slot: task.slot,
+                has_run: true,
             });
             self.world.write(restored::volumes(
                 &self.world.tables,
