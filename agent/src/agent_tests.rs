@@ -345,7 +345,7 @@ async fn a_node_that_is_asked_to_probe_its_peers_tells_what_it_found() {
     let stream = leader.session(0).await;
     stream.send(message("s0", &full(1, Vec::new()))).await.unwrap();
     let test = u64::MAX;
-    let probe = document::encode(&ProbeCommand { test, now: None, without_ways: false });
+    let probe = document::encode(&ProbeCommand { test, ..ProbeCommand::default() });
     let command = v1::SessionMessage { probe, ..v1::SessionMessage::default() };
     stream.send(command).await.unwrap();
     let found = hears(&leader.0.found, "report", Option::is_some).await;

@@ -36,11 +36,15 @@ impl Level {
 )]
 pub struct TooOld;
 
-/// Feature that all managers must have before its use.
+/// Feature that the previous release lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// The Raft entry that converts stored records to their present form.
     RecordMigration,
+    /// The next task of a slot gets its anonymous volumes. Each node does this by itself.
+    KeptAnonymousVolumes,
+    /// The nodes probe a lost node, and the leader stores the result without a new time for the node.
+    LostNodeProbes,
 }
 
 /// Row of the table of features.
@@ -54,12 +58,18 @@ pub(crate) struct FeatureRow {
 }
 
 impl Feature {
-    const ALL: &[Self] = &[Self::RecordMigration];
+    const ALL: &[Self] = &[Self::RecordMigration, Self::KeptAnonymousVolumes, Self::LostNodeProbes];
 
     pub(crate) fn row(self) -> FeatureRow {
         match self {
             Self::RecordMigration => {
                 FeatureRow { title: "migrated records", level: Level(39), release: "0.6" }
+            }
+            Self::KeptAnonymousVolumes => {
+                FeatureRow { title: "kept anonymous volumes", level: Level(40), release: "0.6" }
+            }
+            Self::LostNodeProbes => {
+                FeatureRow { title: "probes of lost nodes", level: Level(41), release: "0.6" }
             }
         }
     }

@@ -223,10 +223,6 @@ codes! {
             message: "volume data of service web has a separate copy on each of node01, node02",
             cause: "they share the name of a local volume",
             fix: "shared storage, or `swarmnet.volumes.sticky`";
-        VolumeHidden = "volume-hidden", "an anonymous volume hides part of a named one",
-            message: "an anonymous volume at /db/data hides part of volume data of service db",
-            cause: "the image declares a `VOLUME` below the mount",
-            fix: "save the data with a dump or `docker cp` **before** you update the service; then mount a named volume at that path, and restore the data";
         SecondWriter = "second-writer", "a container of Docker Compose writes the same volume or directory as a task",
             message: "container shop-db-1 of Docker Compose and service shop_db both write shop_data",
             fix: "`docker stop shop-db-1`, and remove what starts it, such as a systemd unit";
@@ -236,6 +232,10 @@ codes! {
             message: "the managers have lost contact with this node",
             cause: "it is off, or its daemon hangs",
             fix: "boot the node, or `systemctl restart swarmnet`";
+        WriterHeld = "writer-held", "a single writer on shared storage is not replaced, because its node may still run it",
+            message: "this node still answers other nodes, so these writers on shared storage may still run: db.1",
+            cause: "[the node has lost only the managers](../concepts/operations.md#a-node-fails), or its daemon",
+            fix: "reconnect the node; or stop its containers, then drain or remove it";
         NodeLeft = "node-left", "a node has left the swarm, and is still listed",
             message: "this node has left the swarm",
             fix: "join it again, or `docker node rm`";
@@ -243,6 +243,10 @@ codes! {
             message: "this node lacks the labels of an earlier node with its name",
             cause: "its host has joined again or was replaced, and [labels are not passed on](../guides/recover.md#set-the-labels-again)",
             fix: "check the node's ID, then run the printed `docker node update --label-add`";
+        NodeCloned = "node-cloned", "two hosts have the identity of one node",
+            message: "two hosts have the identity of this node",
+            cause: "a virtual machine was [cloned](../concepts/operations.md#snapshots-and-clones) after it had joined",
+            fix: "run `docker swarm leave` on the clone, and join it again";
         NodeFlapping = "node-flapping", "a node repeatedly loses its session",
             message: "this node is flapping",
             cause: "it missed its heartbeats three times within an hour",

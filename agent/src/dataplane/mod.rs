@@ -50,7 +50,7 @@ use swarmnet_model::diagnostics::routing::RoutingFound;
 use swarmnet_model::labels::egress_source::SourceAddresses;
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::{Peer, assigned};
-use swarmnet_model::{Attachment, NodePort, NodeView, ProbeReport, Task, TaskId};
+use swarmnet_model::{Attachment, NodeId, NodePort, NodeView, ProbeReport, Task, TaskId};
 use tokio::net::UnixListener;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -257,6 +257,11 @@ impl Wiring for DataPlane {
             return stopped();
         }
         reply_rx.await.unwrap_or_else(|_| stopped())
+    }
+
+    async fn reached(&self, peers: Vec<Peer>) -> Vec<NodeId> {
+        let Some(maps) = self.maps() else { return Vec::new() };
+        probe::reach::reached(&maps, peers).await
     }
 
     async fn test_routing(&self, peers: Vec<Peer>) -> Vec<RoutingFound> {

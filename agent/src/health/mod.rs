@@ -90,6 +90,12 @@ pub struct Checkup {
 impl Checkup {
     /// Returns the findings of this node and the results of the connectivity test.
     pub async fn report(&self, command: &ProbeCommand) -> ProbeReport {
+        if !command.lost_nodes.is_empty() {
+            let view = Arc::clone(&self.views.borrow().view);
+            let lost =
+                command.lost_nodes.iter().filter_map(|id| peer(&view, id)).cloned().collect();
+            return ProbeReport { reached: self.wiring.reached(lost).await, ..Default::default() };
+        }
         // Orders without a time ask only for the connectivity test.
         let Some(now) = command.now else { return self.connectivity(command.test).await };
         let untested = || ProbeReport { test: command.test, ..ProbeReport::default() };

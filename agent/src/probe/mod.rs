@@ -14,6 +14,7 @@ pub mod call;
 pub(crate) mod direct;
 pub mod frame;
 pub(crate) mod path;
+pub(crate) mod reach;
 pub(crate) mod routing;
 pub(crate) mod segment;
 

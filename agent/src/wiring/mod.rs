@@ -26,8 +26,8 @@ use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
-    Attachment, NetworkId, NodeNetworkAttachment, NodeView, PredefinedNetwork, ProbeReport, Task,
-    TaskId,
+    Attachment, NetworkId, NodeId, NodeNetworkAttachment, NodeView, PredefinedNetwork, ProbeReport,
+    Task, TaskId,
 };
 use tokio::sync::watch;
 
@@ -194,6 +194,11 @@ pub trait Wiring: Send + Sync + 'static {
 
     /// Sends test frames to every peer and returns the replies; `test` is the number of the test.
     async fn probe(&self, test: u64) -> ProbeReport;
+
+    /// Returns those of the peers whose kernels answer.
+    async fn reached(&self, _peers: Vec<Peer>) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     /// Tests whether traffic to these peers is direct; empty while direct routing is off.
     async fn test_routing(&self, peers: Vec<Peer>) -> Vec<RoutingFound>;

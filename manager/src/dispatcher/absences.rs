@@ -6,7 +6,8 @@
 //! - New clients go elsewhere when the node's programs answer no probe (`ebpf/bpf/lib/node_health.h`). Names and slots
 //!   change when the leader also misses its heartbeats.
 //! - Its tasks are replaced after three heartbeat periods without a session, or after the service's own delay
-//!   (`model/src/rules/failover.rs`). The replaced tasks end when the node returns.
+//!   (`model/src/rules/failover.rs`). The replaced tasks end when the node returns. A single writer on shared
+//!   storage also waits until no node reaches its node (`witnesses.rs`).
 //! - Connections are reset when their task leaves the views, because it has ended or was told to stop while its node is
 //!   lost (`discovery/plan.rs`, `agent/src/dataplane/resets`).
 //!

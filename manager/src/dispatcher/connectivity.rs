@@ -70,7 +70,8 @@ pub(super) async fn ask_nodes(
     let busy =
         || CallError::manager(Code::FailedPrecondition, "a connectivity test is in progress");
     let (_guard, mut reports) = inbox.test.begin(test, nodes).ok_or_else(busy)?;
-    let command = document::encode(&ProbeCommand { test, now, without_ways: !test_paths });
+    let command = ProbeCommand { test, now, without_ways: !test_paths, lost_nodes: Vec::new() };
+    let command = document::encode(&command);
     let probe = |reply| LoopRequest::Probe { command, reply };
     let asked = inbox.query(probe).await.map_err(|_| CallError::no_leader())?;
     let mut found = BTreeMap::new();

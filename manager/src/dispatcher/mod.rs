@@ -18,6 +18,7 @@
 pub(crate) mod absences;
 pub mod assess;
 mod assess_routing;
+pub mod clones;
 pub mod connectivity;
 mod encoded;
 mod files;
@@ -37,3 +38,4 @@ mod share;
 mod split_writes;
 mod tunnel_keys;
 mod withdrawal;
+mod witnesses;

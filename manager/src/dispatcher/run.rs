@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
-use swarmnet_model::limits::WITHDRAW_BOUND;
+use swarmnet_model::diagnostics::health::Finding;
+use swarmnet_model::limits::{CONNECTIVITY_NODES_MAX, WITHDRAW_BOUND};
 use swarmnet_model::{
-    CertificateCommand, Cluster, IdSource, NodeId, Role, Tables, TaskId, Version,
+    CertificateCommand, Cluster, Feature, IdSource, NodeId, NodeReason, Role, Tables, TaskId,
+    Version,
 };
 use swarmnet_proto::{document, v1};
 use tokio::sync::{mpsc, oneshot};
@@ -19,17 +21,27 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::absences::{Absences, NodeProbe};
+use super::clones::{Admission, Clones, Holder};
 use super::encoded::PackedCache;
 use super::liveness::{self, SessionState};
 use super::session::{EncodedUpdate, Session};
+use super::witnesses::Witnesses;
 use crate::discovery::views::NodeViews;
 use crate::store::Store;
 
 /// Request to the loop from the gRPC service and from managers.
 #[derive(Debug)]
 pub enum LoopRequest {
+    /// A host asks whether it may open the session of a node. It advertises `addr`, and calls from `source`.
+    Admit { node_id: NodeId, addr: IpAddr, source: IpAddr, reply: oneshot::Sender<Admission> },
     /// A node opens a session; an older session of the same node ends.
-    Open { node_id: NodeId, addr: IpAddr, stream: mpsc::Sender<v1::SessionMessage> },
+    Open { node_id: NodeId, addr: IpAddr, source: IpAddr, stream: mpsc::Sender<v1::SessionMessage> },
+    /// Asks whether a caller is another host than the one that has the node's session.
+    IsClone { node_id: NodeId, source: IpAddr, reply: oneshot::Sender<bool> },
+    /// A clone leaves the swarm.
+    ForgetClone { node_id: NodeId, source: IpAddr },
+    /// Asks for the findings about clones.
+    CloneFindings { reply: oneshot::Sender<Vec<Finding>> },
     /// A node sends a heartbeat; the reply is the time until the next heartbeat, or `None` if the
     /// session has ended.
     Heartbeat { node_id: NodeId, session_id: String, reply: oneshot::Sender<Option<Duration>> },
@@ -38,6 +50,8 @@ pub enum LoopRequest {
     /// Has every node with a session probe the paths to its peers; the reply names the nodes that
     /// were asked.
     Probe { command: Vec<u8>, reply: oneshot::Sender<BTreeSet<NodeId>> },
+    /// A node has got answers from these lost nodes.
+    Reached { nodes: Vec<NodeId> },
     /// Asks which nodes have a session.
     ConnectedNodes { reply: oneshot::Sender<BTreeSet<NodeId>> },
     /// Asks whether every node has withdrawn these tasks.
@@ -66,6 +80,9 @@ const SLOW_SESSION_PAUSE: Duration = Duration::from_millis(100);
 /// the server closes the stream of a host that has sent nothing for 20 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(19);
 
+/// Time in which a new leader keeps the session of a node for its known address, so that no clone comes first.
+const HEAD_START: Duration = Duration::from_secs(5);
+
 /// Queue length from which on a session counts as slow. A slow session gets no further updates;
 /// later, a single message brings all missing changes.
 const QUEUED_MAX: usize = 2;
@@ -76,6 +93,8 @@ const STUCK: Duration = Duration::from_secs(300);
 /// Node with an open session.
 struct ConnectedNode {
     session: Session,
+    /// Source address of the node's call.
+    source: IpAddr,
     stream: mpsc::Sender<v1::SessionMessage>,
     managers: Vec<v1::Manager>,
     /// Role and cluster from which the last certificate command was made.
@@ -85,9 +104,10 @@ struct ConnectedNode {
 }
 
 impl ConnectedNode {
-    fn new(session: Session, stream: mpsc::Sender<v1::SessionMessage>) -> Self {
+    fn new(session: Session, source: IpAddr, stream: mpsc::Sender<v1::SessionMessage>) -> Self {
         Self {
             session,
+            source,
             stream,
             managers: Vec::new(),
             certificate_command: None,
@@ -103,6 +123,16 @@ impl ConnectedNode {
         self.behind_since.is_some()
     }
 
+    /// Returns false if the queue is full or closed.
+    fn send_probe(&self, command: &[u8]) -> bool {
+        let message = v1::SessionMessage {
+            session_id: self.session.id.clone(),
+            probe: command.to_vec(),
+            ..v1::SessionMessage::default()
+        };
+        self.stream.try_send(message).is_ok()
+    }
+
     fn is_stuck(&self, now: Instant) -> bool {
         self.behind_since.is_some_and(|since| now >= since + STUCK)
     }
@@ -114,6 +144,9 @@ struct Dispatcher {
     store: Store,
     connected: BTreeMap<NodeId, ConnectedNode>,
     absences: Absences,
+    clones: Clones,
+    leads_since: Instant,
+    witnesses: Witnesses,
     /// Stopping tasks, each with the start of the drain.
     draining: BTreeMap<TaskId, Instant>,
     views: NodeViews,
@@ -143,6 +176,9 @@ pub async fn run(
         store,
         connected: BTreeMap::new(),
         absences: Absences::new(probe),
+        clones: Clones::default(),
+        leads_since: Instant::now(),
+        witnesses: Witnesses::default(),
         draining: BTreeMap::new(),
         views: NodeViews::default(),
         withdrawn: BTreeSet::new(),
@@ -194,13 +230,24 @@ impl Dispatcher {
     /// Handles a request; returns true if the loop needs a pass because of this request.
     fn answer(&mut self, request: LoopRequest, now: Instant) -> bool {
         match request {
-            LoopRequest::Open { node_id, addr, stream } => {
+            LoopRequest::Admit { node_id, addr, source, reply } => {
+                let _ = reply.send(self.admit(&node_id, addr, source, now));
+            }
+            LoopRequest::IsClone { node_id, source, reply } => {
+                let rival = self.holder(&node_id, now).filter(|holder| holder.source != source);
+                let _ = reply.send(rival.is_some() || self.clones.contains(&node_id, source));
+            }
+            LoopRequest::ForgetClone { node_id, source } => self.clones.forget(node_id, source),
+            LoopRequest::CloneFindings { reply } => {
+                let _ = reply.send(self.clones.findings(&self.store.snapshot(), now));
+            }
+            LoopRequest::Open { node_id, addr, source, stream } => {
                 let mut session = Session::new(self.session_id(), addr, now, self.interval());
                 // Thousands of nodes may wait for their first view at once.
                 session.extend_deadline(self.period());
                 tracing::info!(node.id = %node_id, session.id = %session.id, "session opened");
                 self.absences.end(&node_id);
-                self.connected.insert(node_id, ConnectedNode::new(session, stream));
+                self.connected.insert(node_id, ConnectedNode::new(session, source, stream));
                 return true;
             }
             LoopRequest::Heartbeat { node_id, session_id, reply } => {
@@ -226,6 +273,7 @@ impl Dispatcher {
                 // The caller may have given up; then the nodes' reports are dropped.
                 let _ = reply.send(self.probe(&command));
             }
+            LoopRequest::Reached { nodes } => self.witnesses.note_reached(&nodes),
             LoopRequest::ConnectedNodes { reply } => {
                 let _ = reply.send(self.connected.keys().cloned().collect());
             }
@@ -247,16 +295,41 @@ impl Dispatcher {
         false
     }
 
+    /// Returns the host that has a node's session and is alive. The leader's own node sends too few heartbeats to tell.
+    fn holder(&self, node_id: &NodeId, now: Instant) -> Option<Holder> {
+        let connected = self.connected.get(node_id).filter(|_| *node_id != self.own)?;
+        let is_alive = !connected.stream.is_closed() && !connected.session.is_silent(now);
+        is_alive.then_some(Holder { source: connected.source, heard: connected.session.heard })
+    }
+
+    fn admit(&mut self, node_id: &NodeId, addr: IpAddr, source: IpAddr, now: Instant) -> Admission {
+        let tables = self.store.snapshot();
+        let is_awaited_elsewhere = tables.nodes.get(node_id).is_some_and(|node| {
+            node.status.reason == Some(NodeReason::Awaited) && node.status.addr != addr
+        });
+        if is_awaited_elsewhere && *node_id != self.own && now < self.leads_since + HEAD_START {
+            return Admission::Undecided;
+        }
+        let holder = self.holder(node_id, now);
+        self.clones.admit(node_id, source, holder, now)
+    }
+
     /// Sends the question to all nodes with a session. A session with a full queue counts as a node
     /// that does not answer.
     fn probe(&self, command: &[u8]) -> BTreeSet<NodeId> {
-        let message = |connected: &ConnectedNode| v1::SessionMessage {
-            session_id: connected.session.id.clone(),
-            probe: command.to_vec(),
-            ..v1::SessionMessage::default()
-        };
-        let asked = self.connected.iter().filter(|(_, c)| c.stream.try_send(message(c)).is_ok());
+        let asked = self.connected.iter().filter(|(_, connected)| connected.send_probe(command));
         asked.map(|(node_id, _)| node_id.clone()).collect()
+    }
+
+    /// Asks which lost nodes still answer. An older node would run a whole connectivity test instead.
+    fn ask_witnesses(&mut self, tables: &Tables, now: Instant) {
+        let Some(question) = self.witnesses.question(tables, now) else { return };
+        let command = document::encode(&question);
+        let nodes = tables.nodes.values().filter(|node| node.supports(Feature::LostNodeProbes));
+        let sessions = nodes.filter_map(|node| self.connected.get(&node.id));
+        for connected in sessions.take(CONNECTIVITY_NODES_MAX) {
+            connected.send_probe(&command);
+        }
     }
 
     fn send_commands(&self, commands: Vec<v1::NodeCommand>) {
@@ -312,6 +385,8 @@ impl Dispatcher {
         if self.withdraw(now) {
             self.send(tables, &mut cache, now);
         }
+        // After the statuses, which need the answers to the previous question, and after a session's first view.
+        self.ask_witnesses(tables, now);
         self.wake_at(now)
     }
 
@@ -379,6 +454,7 @@ impl Dispatcher {
             Some(connected) => SessionState::Alive { addr: connected.session.addr },
             None => self.absences.state(node_id, grace, now),
         });
+        let changes = self.witnesses.amend(tables, changes);
         if changes.is_empty() || !self.writes.is_empty() {
             return;
         }
@@ -473,7 +549,7 @@ impl Dispatcher {
         // Upper bound of the pause: a later pass shows that this process stood still.
         let idle = now
             + if is_behind { SLOW_SESSION_PAUSE } else { self.interval().min(HEARTBEAT_PERIOD) };
-        deadlines.chain(drains).chain(awaited).fold(idle, Instant::min)
+        deadlines.chain(drains).chain(awaited).chain(self.witnesses.due()).fold(idle, Instant::min)
     }
 }
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use swarmnet_model::limits::{CALL_TIMEOUT, DESCRIPTION_BYTES_MAX, STATUSES_PER_REPORT};
 use swarmnet_model::{
-    AttachCall, Code, FileData, FileReference, NodeDescription, NodeId, NodeState, Role, Tables,
-    TaskId,
+    AttachCall, Code, FileData, FileReference, NodeDescription, NodeId, NodeState, ProbeReport,
+    Role, Tables, TaskId,
 };
 use swarmnet_proto::transport::{PeerAddr, TlsContext, name_leader};
 use swarmnet_proto::v1::dispatcher_server::Dispatcher;
@@ -18,6 +18,7 @@ use swarmnet_proto::{document, v1};
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
+use super::clones::Admission;
 use super::files::{FilesError, files_of};
 use super::health_checker::HealthChecker;
 use super::images;
@@ -38,6 +39,10 @@ use crate::volumes::volume_memory;
 
 fn late() -> Status {
     Status::deadline_exceeded("too few managers confirmed in time")
+}
+
+fn held_elsewhere() -> Status {
+    Status::unavailable("this node may still be running at another address")
 }
 
 /// gRPC service for agents.
@@ -82,6 +87,9 @@ impl DispatcherService {
         if let Some(text) = address::other_version(&self.store.snapshot(), Some(&node_id), addr) {
             return Err(Status::invalid_argument(text));
         }
+        // Before the first write: a clone must not describe the node, or report its writers.
+        let source = seen.unwrap_or(addr);
+        self.admit(node_id.clone(), addr, source).await?;
         self.describe_node(node_id.clone(), &request.get_ref().description).await?;
         let certified = self.tls.require(&request, &[Role::Worker, Role::Manager])?.role;
         let tables = self.store.snapshot();
@@ -90,9 +98,32 @@ impl DispatcherService {
         changes.extend(restored::role(&tables, &node_id, certified));
         self.propose(&node_id, changes).await?;
         let (stream, receiver) = stream_queue();
-        self.inbox.ask(LoopRequest::Open { node_id, addr, stream }).await?;
+        self.inbox.ask(LoopRequest::Open { node_id, addr, source, stream }).await?;
         let messages: SessionStream = Box::pin(self.budget.deliver(receiver).map(Ok));
         Ok(Response::new(messages))
+    }
+
+    /// Refuses a host while another one is the node.
+    async fn admit(&self, node_id: NodeId, addr: IpAddr, source: IpAddr) -> Result<(), Status> {
+        let request = |reply| LoopRequest::Admit { node_id, addr, source, reply };
+        match self.inbox.query(request).await? {
+            Admission::Admitted => Ok(()),
+            Admission::Undecided => Err(held_elsewhere()),
+            Admission::Refused { original } => Err(Status::aborted(format!(
+                "this host is a clone of the node at {original}: run `docker swarm leave`, and join again"
+            ))),
+        }
+    }
+
+    /// Returns the source of a call if that is not the host with the node's session.
+    async fn clone_at(
+        &self,
+        node_id: NodeId,
+        source: Option<IpAddr>,
+    ) -> Result<Option<IpAddr>, Status> {
+        let Some(source) = source else { return Ok(None) };
+        let request = |reply| LoopRequest::IsClone { node_id, source, reply };
+        Ok(self.inbox.query(request).await?.then_some(source))
     }
 
     /// Stores a description, and refuses a program that is too old.
@@ -191,11 +222,15 @@ fn bad_document(error: document::BadDocument) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
+fn source_of<T>(request: &Request<T>) -> Option<IpAddr> {
+    request.extensions().get::<PeerAddr>().map(|peer| peer.0.ip().to_canonical())
+}
+
 /// Returns the node's address (the advertised one, else the source of the call) and the source of
 /// the call.
 fn node_addr(request: &Request<v1::SessionRequest>) -> Result<(IpAddr, Option<IpAddr>), Status> {
     let wished = &request.get_ref().advertise_addr;
-    let seen = request.extensions().get::<PeerAddr>().map(|peer| peer.0.ip().to_canonical());
+    let seen = source_of(request);
     let addr = if wished.is_empty() { seen } else { wished.parse().ok() };
     Ok((addr.ok_or_else(|| Status::invalid_argument("advertise_addr: not an IP address"))?, seen))
 }
@@ -265,8 +300,13 @@ impl Dispatcher for DispatcherService {
         request: Request<v1::ProbedRequest>,
     ) -> Result<Response<v1::ProbedResponse>, Status> {
         let node_id = self.caller(&request)?;
-        let report = document::decode("report", &request.get_ref().report).map_err(bad_document)?;
-        self.inbox.test.take(node_id, report);
+        let report: ProbeReport =
+            document::decode("report", &request.get_ref().report).map_err(bad_document)?;
+        if report.reached.is_empty() {
+            self.inbox.test.take(node_id, report);
+        } else {
+            self.inbox.ask(LoopRequest::Reached { nodes: report.reached }).await?;
+        }
         Ok(Response::new(v1::ProbedResponse {}))
     }
 
@@ -288,10 +328,12 @@ impl Dispatcher for DispatcherService {
         request: Request<v1::AttachRequest>,
     ) -> Result<Response<v1::AttachResponse>, Status> {
         let node_id = self.caller(&request)?;
+        let source = source_of(&request);
         let call: AttachCall =
             document::decode("call", &request.into_inner().call).map_err(bad_document)?;
-        if !self.inbox.is_open() {
-            return Err(not_leading());
+        // A clone lacks the containers of the original, and would release their addresses.
+        if self.clone_at(node_id.clone(), source).await?.is_some() {
+            return Err(held_elsewhere());
         }
         let store = self.shares.store_of(&node_id, &self.store);
         let carried_out = control::attached(&store, &node_id, &call);
@@ -356,6 +398,11 @@ impl Dispatcher for DispatcherService {
         request: Request<v1::LeaveRequest>,
     ) -> Result<Response<v1::LeaveResponse>, Status> {
         let node_id = self.caller(&request)?;
+        let source = source_of(&request);
+        if let Some(source) = self.clone_at(node_id.clone(), source).await? {
+            self.inbox.ask(LoopRequest::ForgetClone { node_id, source }).await?;
+            return Ok(Response::new(v1::LeaveResponse {}));
+        }
         self.inbox.ask(LoopRequest::Leave { node_id: node_id.clone() }).await?;
         self.propose(&node_id, forget_attached(&self.store.snapshot(), &node_id)).await?;
         let mut tables = self.store.watch();

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use swarmnet_model::diagnostics::health::Finding;
-use swarmnet_model::name::shell_word;
+use swarmnet_model::name::{shell_word, short_list};
+use swarmnet_model::rules::shared_writers::is_held;
 use swarmnet_model::{FindingCode, Node, NodeId, NodeReason, NodeState, Tables};
 
 use super::progress::is_connecting;
@@ -15,7 +16,36 @@ pub(super) fn down_findings(tables: &Tables) -> Vec<Finding> {
     let namesakes = Namesakes::of(tables);
     let nodes = tables.nodes.values();
     let lost = nodes.filter(|node| node.status.state != NodeState::Ready && !is_connecting(node));
-    lost.map(|node| down_node(&namesakes, node)).collect()
+    let mut findings = Vec::new();
+    for node in lost {
+        findings.push(down_node(&namesakes, node));
+        findings.extend(held_writers(tables, &namesakes, node));
+    }
+    findings
+}
+
+fn held_writers(tables: &Tables, namesakes: &Namesakes<'_>, node: &Node) -> Option<Finding> {
+    // While a node is only overdue, the first probes may not have ended.
+    if node.status.state != NodeState::Down || !node.status.is_reached {
+        return None;
+    }
+    let tasks = tables.tasks.values().filter(|task| task.node_id.as_ref() == Some(&node.id));
+    let names: Vec<_> =
+        tasks.filter(|task| is_held(tables, task)).map(|task| task.name()).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let what = format!(
+        "this node still answers other nodes, so these writers on shared storage may still run: {}",
+        short_list(names)
+    );
+    let effect = "they are not replaced or updated, because two writers would damage the data";
+    let remedy = format!(
+        "reconnect the node, or switch it off. Or stop its containers, and then remove or drain it: docker node \
+         update --availability drain {}",
+        namesakes.reference(node)
+    );
+    Some(Finding::fault(FindingCode::WriterHeld, node.hostname(), what, effect, &remedy))
 }
 
 fn down_node(namesakes: &Namesakes<'_>, node: &Node) -> Finding {
@@ -204,6 +234,20 @@ mod tests {
         call(&mut world, &Call::RemoveNode { id: NodeId::from_text("old"), force: true });
         assert_eq!(label_findings(&world.tables), before);
         assert_eq!(node(&world, "new").spec.labels, BTreeMap::new());
+    }
+
+    #[test]
+    fn a_held_writer_is_named_until_its_node_is_drained() {
+        let given = "node n1 down shared=data\nservice db volume=data\ntask db.1 t1 n1 running";
+        let mut world = World::given(given);
+        let Node { id, mut status, .. } = node(&world, "n1");
+        status.is_reached = true;
+        world.write(vec![Change::SetNodeStatus { id, status }]);
+        let findings = down_findings(&world.tables);
+        assert!(findings[1].what.ends_with("may still run: db.1"), "{findings:?}");
+        assert_eq!(commands(&findings[1..]), ["docker node update --availability drain n1"]);
+        world.drain("n1", true);
+        assert_eq!(down_findings(&world.tables).len(), 1);
     }
 
     #[test]

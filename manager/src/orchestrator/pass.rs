@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::rules::service_images;
+use swarmnet_model::rules::shared_writers::is_held;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::slot_record::SlotFacts;
 use swarmnet_model::{
@@ -78,6 +79,8 @@ impl<'a> ServicePass<'a> {
                 Some(stand_in) => self.tend_previous(service, stand_in, slot),
                 None => self.tend(service, slot),
             };
+            // An update cannot stop a held task.
+            *must_wait |= slot.tasks.iter().any(|task| is_held(self.tables, task));
         }
         self.update(service, &slots);
         // Comes last, because the steps above create successors.

@@ -11,8 +11,7 @@ use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::rules::fixed_address;
 use swarmnet_model::rules::task_history::{is_history, is_over};
 use swarmnet_model::{
-    DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskState, TaskStatus,
-    Timestamp,
+    DesiredState, IdSource, NodeId, ServiceId, Tables, Task, TaskState, TaskStatus, Timestamp,
 };
 
 use crate::plan::Plan;
@@ -123,7 +122,7 @@ fn end(
     };
     let (due, reason) = if fixed_address::is_held_by(tables.service_labels(task), task) {
         (lost_at(tables, task)?, ADDRESS_NEEDED)
-    } else if node.status.state == NodeState::Down {
+    } else if tables.is_lost(task) {
         (node.updated_at.plus(ORPHAN_AFTER), NODE_LOST)
     } else {
         return None;

@@ -6,6 +6,7 @@
 //! tasks are forgotten.
 
 use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
+use swarmnet_model::rules::shared_writers::is_held;
 use swarmnet_model::rules::up_to_date::{has_same_spec, is_up_to_date};
 use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{
@@ -82,7 +83,8 @@ impl<'a> ServicePass<'a> {
 
     /// Starts the slot's only live task once its predecessors have stopped and its delay is over.
     pub(super) fn start(&mut self, service: &Service, slot: &Slot<'a>, task: &'a Task) {
-        if task.desired_state != DesiredState::Ready {
+        let has_writer = || slot.tasks.iter().any(|other| is_held(self.tables, other));
+        if task.desired_state != DesiredState::Ready || has_writer() {
             return;
         }
         let policy = service.spec.task.restart.clone().unwrap_or_default();

@@ -20,6 +20,7 @@ use crate::network::encryption::EncryptionScope;
 use crate::network::node_network::NodeNetwork;
 use crate::node::{Node, NodeState};
 use crate::object_version::Version;
+use crate::rules::shared_writers::is_held;
 use crate::secrets::file_object::{FileObject, FileObjectKind};
 use crate::secrets::file_objects::FileObjects;
 use crate::service::Service;
@@ -91,10 +92,12 @@ impl Tables {
         }
     }
 
-    /// True if the task's node cannot carry out orders, because the node is down or was removed.
+    /// True if the task's node cannot carry out orders, because the node is down or was removed. A single writer on
+    /// shared storage is not lost while other nodes reach its node.
     pub fn is_lost(&self, task: &Task) -> bool {
         let node = task.node_id.as_ref().map(|id| self.nodes.get(id));
         node.is_some_and(|node| node.is_none_or(|node| node.status.state == NodeState::Down))
+            && !is_held(self, task)
     }
 
     /// True if the task does the work of its slot. A task on a lost node does not, if another node

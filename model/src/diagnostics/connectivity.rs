@@ -11,7 +11,7 @@ use crate::diagnostics::routing::{PathRouting, RoutingFound};
 use crate::id::NodeId;
 
 /// Command to a node to send test frames to all peers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeCommand {
     /// Number of the test; frames and reports with another number are ignored.
     pub test: u64,
@@ -21,6 +21,9 @@ pub struct ProbeCommand {
     /// True to leave out the paths between nodes, because the cluster has too many.
     #[serde(default)]
     pub without_ways: bool,
+    /// If there are any, the node only reports which of these nodes answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_nodes: Vec<NodeId>,
 }
 
 /// Report of a node on a connectivity test.
@@ -43,6 +46,9 @@ pub struct ProbeReport {
     #[serde(rename = "alerts")]
     pub findings: Vec<Finding>,
     pub applications: ApplicationFacts,
+    /// Those of [`ProbeCommand::lost_nodes`] that have answered.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reached: Vec<NodeId>,
 }
 
 /// Results of a node on the path to another node.

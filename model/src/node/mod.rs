@@ -111,6 +111,9 @@ pub struct NodeStatus {
     pub message: String,
     #[serde(default, skip_serializing)]
     pub reason: Option<NodeReason>,
+    /// True for an overdue or down node with a single writer on shared storage, until no node reaches it.
+    #[serde(skip)]
+    pub is_reached: bool,
     /// Advertised or observed address of the node.
     pub addr: IpAddr,
 }
@@ -118,7 +121,7 @@ pub struct NodeStatus {
 impl NodeStatus {
     /// Returns a status without a reason code.
     pub fn new(state: NodeState, message: &str, addr: IpAddr) -> Self {
-        Self { state, message: message.to_owned(), reason: None, addr }
+        Self { state, message: message.to_owned(), reason: None, is_reached: false, addr }
     }
 
     /// Returns a status with a reason code and its message.
@@ -137,7 +140,7 @@ impl NodeStatus {
     }
 }
 
-/// Named volumes of the driver `local` on a node.
+/// Data of tasks on a node. The lists of names have the named volumes of the driver `local`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct NodeVolumes {
@@ -149,6 +152,16 @@ pub struct NodeVolumes {
     pub empty_after_stop: BTreeSet<String>,
     /// Volumes whose files are elsewhere: on a `device`, behind a link, or on a network file system.
     pub shared: BTreeSet<String>,
+    /// Anonymous volumes and bind-mounted directories of tasks, by the keys of [`crate::rules::unnamed_data`].
+    pub unnamed: BTreeMap<String, UnnamedData>,
+}
+
+/// A node's copy of data that has no volume name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnnamedData {
+    /// Logical time of the last task that has started on this copy.
+    pub written_at: Timestamp,
+    pub is_database: bool,
 }
 
 /// Facts about a node's certificate.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::shared_writers::is_held;
 use crate::clock::Timestamp;
 use crate::cluster::tables::Tables;
 use crate::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
@@ -13,6 +14,9 @@ pub fn lost_at(tables: &Tables, task: &Task) -> Option<Timestamp> {
     let Some(node) = tables.nodes.get(task.node_id.as_ref()?) else {
         return Some(Timestamp::UNSET);
     };
+    if is_held(tables, task) {
+        return None;
+    }
     let swarm = tables.cluster.as_ref().map(|cluster| &cluster.spec);
     let period = swarm.map_or(HEARTBEAT_PERIOD, |spec| spec.heartbeat_period);
     let until_down = period.saturating_mul(HEARTBEATS_MISSED_MAX);

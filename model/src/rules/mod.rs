@@ -13,6 +13,7 @@ pub mod service_images;
 pub mod service_labels;
 pub mod service_versions;
 pub mod service_volumes;
+pub mod shared_writers;
 pub mod task_counts;
 pub mod task_history;
 pub mod unnamed_data;

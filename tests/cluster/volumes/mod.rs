@@ -8,6 +8,8 @@ pub(crate) mod moves;
 pub(crate) mod recipes;
 pub(crate) mod recovery;
 pub(crate) mod remedies;
+pub(crate) mod shared;
+pub(crate) mod snapshots;
 mod tasks;
 pub(crate) mod turns;
 
@@ -29,6 +31,8 @@ pub(crate) const CASES: &[Case] = &[
     full("volumes_that_were_left_are_brought_over", Destructive(maintenance::left_volumes_are_brought_over)),
     full("volumes_that_are_empty_hold_no_task", Destructive(consent::empty_volumes_hold_no_task)),
     full("volumes_outlast_scaling_and_a_fallback", Destructive(consent::data_outlasts_scaling_and_a_fallback)),
+    full("volumes_on_shared_storage_keep_one_writer", Destructive(shared::writer_stays_while_its_node_answers)),
+    full("snapshots_and_clones_leave_the_writer_with_its_data", Destructive(snapshots::leave_the_writer_with_its_data)),
     full("remedies_end_their_findings", Destructive(remedies::end_their_findings)),
     full("remedies_about_hosts_end_their_findings", Destructive(remedies::about_hosts_end_their_findings)),
     full("remedies_work_on_a_full_disk", Destructive(remedies::work_on_a_full_disk)),

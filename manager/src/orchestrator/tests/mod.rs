@@ -6,5 +6,6 @@ mod history_limit;
 mod laws;
 mod maintenance;
 mod scenarios;
+mod shared_writers;
 pub(crate) mod simulation;
 mod update_scenarios;

@@ -110,7 +110,11 @@ impl TableWriter<'_> {
         };
         let mut changed = Node::clone(present);
         changed.status = status.clone();
-        self.put_node(changed);
+        // The delays of a failover count from the node's time, and the result of a probe must not restart them.
+        let is_same_status = NodeStatus { is_reached: present.status.is_reached, ..status.clone() }
+            == present.status;
+        let time = if is_same_status { present.updated_at } else { self.now };
+        replace(&mut self.tables.nodes, id, changed, (self.version, time));
     }
 
     fn put_node(&mut self, node: Node) {
