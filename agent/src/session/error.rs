@@ -45,6 +45,11 @@ impl SessionError {
         matches!(self, Self::Refused { status, .. } if status.code() == tonic::Code::NotFound)
     }
 
+    /// True if the leader refuses a session because another host is this node.
+    pub(super) fn is_clone(&self) -> bool {
+        matches!(self, Self::Refused { call: "Session", status } if status.code() == tonic::Code::Aborted)
+    }
+
     /// Returns the leader's address, if the manager has named it in its refusal.
     pub(super) fn named_leader(&self) -> Option<&str> {
         let Self::Refused { status, .. } = self else { return None };

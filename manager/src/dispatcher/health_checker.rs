@@ -75,6 +75,8 @@ impl HealthChecker {
 
     async fn judge(&self) -> Result<HealthByRole, CallError> {
         let (answers, late_nodes) = self.ask_connected_nodes().await?;
+        let clones = self.inbox.query(|reply| LoopRequest::CloneFindings { reply }).await;
+        let clones = clones.map_err(|_| CallError::no_leader())?;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
@@ -84,6 +86,7 @@ impl HealthChecker {
         let inputs = HealthInputs {
             lost_sessions: &lost_sessions,
             late_nodes: &late_nodes,
+            clones: &clones,
             tables: &tables,
             now: self.store.now(),
             leader: &self.own,

@@ -100,11 +100,19 @@ impl World {
     async fn open(&self, id: &str) -> Agent {
         let (stream, mut receiver) = stream_queue();
         let addr = [10, 20, 20, 1].into();
-        self.requests.send(LoopRequest::Open { node_id: node_id(id), addr, stream }).await.unwrap();
+        let open = LoopRequest::Open { node_id: node_id(id), addr, source: addr, stream };
+        self.requests.send(open).await.unwrap();
         let first = timeout(Duration::from_secs(60), receiver.recv()).await.unwrap().unwrap();
         let update = view::Incoming::default().take(&first).unwrap().unwrap();
         assert!(update.full && update.generation == 1);
         Agent { stream: receiver, session_id: first.session_id, generation: 1 }
+    }
+
+    async fn admission(&self, id: &str, addr: IpAddr) -> Admission {
+        let (reply, answer) = oneshot::channel();
+        let request = LoopRequest::Admit { node_id: node_id(id), addr, source: addr, reply };
+        self.requests.send(request).await.unwrap();
+        answer.await.unwrap()
     }
 
     async fn applied(&self, id: &str, agent: &Agent) {
@@ -385,5 +393,23 @@ async fn a_node_that_takes_nothing_is_told_later_what_it_lacks_then() {
     world.lives("n1", &agent, STUCK * 2).await;
     let ended = async { while agent.stream.recv().await.is_some() {} };
     timeout(Duration::from_secs(1), ended).await.expect("who never takes anything has no session");
+    world.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_does_not_overtake_the_original_after_a_change_of_leader() {
+    let original = IpAddr::from([10, 20, 20, 1]);
+    let clone = IpAddr::from([10, 20, 20, 2]);
+    let world = World::start_with(true);
+    let status = NodeStatus::new(NodeState::Ready, "", original);
+    world.propose(vec![Change::CreateNode(Box::new(Node { status, ..node("n1") }))]).await;
+    world.node_state("n1", NodeState::Unknown).await;
+    assert_eq!(world.admission("n1", clone).await, Admission::Undecided);
+    assert_eq!(world.admission("n1", original).await, Admission::Admitted);
+    let agent = world.open("n1").await;
+    world.node_state("n1", NodeState::Ready).await;
+    assert_eq!(world.admission("n1", clone).await, Admission::Undecided);
+    world.lives("n1", &agent, HEARTBEAT_PERIOD).await;
+    assert_eq!(world.admission("n1", clone).await, Admission::Refused { original });
     world.stop().await;
 }

@@ -28,7 +28,7 @@ pub struct Session {
     /// Advertised address of the node, or the source address of the node's call.
     pub addr: IpAddr,
     /// Time of the last message from the node.
-    heard: Instant,
+    pub heard: Instant,
     /// Time at which the session ends, unless a message arrives before.
     pub deadline: Instant,
     /// Time until the next heartbeat, from the reply to the last heartbeat: a shorter interval

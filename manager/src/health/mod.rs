@@ -51,13 +51,16 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) lost_sessions: &'a LostSessions,
     /// Nodes whose session has begun after the question, so that they were not asked.
     pub(crate) late_nodes: &'a BTreeSet<NodeId>,
+    /// Findings about hosts that the dispatcher refuses as clones.
+    pub(crate) clones: &'a [Finding],
     pub(crate) connectivity: &'a Connectivity,
     pub(crate) found: &'a BTreeMap<NodeId, ProbeReport>,
 }
 
 /// Returns findings, the worst first, and facts about all nodes, as a node in this role may see them.
 pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
-    let mut findings = nodes::down_findings(inputs.tables);
+    let mut findings = inputs.clones.to_vec();
+    findings.extend(nodes::down_findings(inputs.tables));
     findings.extend(manager_finding(inputs));
     findings.extend(inputs.lost_sessions.findings(inputs.tables, inputs.now));
     findings.extend(own_findings(inputs));

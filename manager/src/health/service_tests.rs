@@ -23,6 +23,7 @@ fn health_for(reader: Role, world: &World, age: Duration, facts: ApplicationFact
     let inputs = HealthInputs {
         lost_sessions: &LostSessions::default(),
         late_nodes: &BTreeSet::new(),
+        clones: &[],
         tables: &world.tables,
         now: world.now.plus(age),
         leader: &node,

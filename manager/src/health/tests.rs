@@ -17,6 +17,7 @@ fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Finding>)]) -> Vec<Stri
         &HealthInputs {
             lost_sessions: &LostSessions::default(),
             late_nodes: &BTreeSet::new(),
+            clones: &[],
             tables: &world.tables,
             now: world.now,
             leader: &NodeId::from_text("n1"),
@@ -146,6 +147,7 @@ fn a_single_lost_frame_is_no_fault() {
             &HealthInputs {
                 lost_sessions: &LostSessions::default(),
                 late_nodes: &BTreeSet::new(),
+                clones: &[],
                 tables: &world.tables,
                 now: world.now,
                 leader: &NodeId::from_text("n1"),
@@ -225,6 +227,7 @@ fn a_worker_learns_nothing_of_specs_task_errors_and_hooks() {
         let inputs = HealthInputs {
             lost_sessions: &LostSessions::default(),
             late_nodes: &BTreeSet::new(),
+            clones: &[],
             tables: &world.tables,
             now: world.now,
             leader: &node,
@@ -259,6 +262,7 @@ fn a_node_that_has_connected_after_the_question_is_in_progress() {
         let inputs = HealthInputs {
             lost_sessions: &LostSessions::default(),
             late_nodes,
+            clones: &[],
             tables: &world.tables,
             now: world.now,
             leader: &NodeId::from_text("n1"),
