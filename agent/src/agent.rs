@@ -43,6 +43,7 @@ use crate::relay::{self, RelayParts};
 use crate::session::leave;
 use crate::session::stored::{LocalError, LocalState, keep_written};
 use crate::session::{SessionParts, Sessions};
+use crate::slot_data::{RECORDS_FILE, SlotData};
 use crate::task::engine_networks::EngineNetworks;
 use crate::task::held_images::HeldImages;
 use crate::task::image_cleanup::{ImageCleanup, ImageCleanupConfig};
@@ -161,6 +162,7 @@ impl Agent {
         let spawn = &agent.children;
         spawn.spawn(follower(&config, attacher.clone(), standalone.subscribe()).run(rest()));
         let (log_commands, relay_commands) = agent.serve_managers(config.api_socket);
+        let slot_data = agent.keep_slot_data(&config.engine, &config.state_dir);
         let runner = Runner::new(RunnerParts {
             engine: Arc::clone(&config.engine),
             wiring: Arc::clone(&config.wiring),
@@ -179,6 +181,7 @@ impl Agent {
             inherited_volumes: Some(
                 config.state_dir.join(MIGRATION_FOLDER).join(INHERITED_VOLUMES),
             ),
+            slot_data: Arc::clone(&slot_data),
             idle,
         });
         let sessions = SessionParts {
@@ -189,6 +192,7 @@ impl Agent {
             managers: config.managers,
             facts: facts.subscribe(),
             devices: agent.watch_devices(),
+            mount_records: slot_data.records(),
             reporter: Arc::clone(&reporter),
             wiring: config.wiring,
             views,
@@ -208,6 +212,17 @@ impl Agent {
         spawn.spawn(Sessions::new(sessions, (*view).clone()).run(agent.sessions.clone(), seed));
         spawn.close();
         agent
+    }
+
+    fn keep_slot_data(
+        &self,
+        engine: &Arc<dyn Engine>,
+        state_dir: &std::path::Path,
+    ) -> Arc<SlotData> {
+        let slot_data = Arc::new(SlotData::open(Arc::clone(engine), state_dir.join(RECORDS_FILE)));
+        let keeping = Arc::clone(&slot_data).run(self.views.subscribe());
+        self.children.spawn(self.rest.clone().run_until_cancelled_owned(keeping));
+        slot_data
     }
 
     /// Serves the managers' requests for log lines and for connections to the API socket.

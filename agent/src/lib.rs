@@ -19,6 +19,8 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   task: runs containers       dataplane: forwards packets     health     logs     task_streams
 //!   ──────────────────────────────────────────────────────────────────────────────
+//!   slot_data: anonymous volumes and directories of tasks
+//!   ──────────────────────────────────────────────────────────────────────────────
 //!   engine: Docker's API        plugin: Docker's calls about networks     dns
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   wiring: what tasks, plugin and data plane tell each other
@@ -71,6 +73,7 @@ pub mod probe;
 mod relay;
 pub mod replace_file;
 pub mod session;
+pub mod slot_data;
 pub mod task;
 mod task_sockets;
 pub mod task_streams;

@@ -13,7 +13,8 @@ use bollard::models::{ContainerInspectResponse, NetworkConnectRequest, NetworkDi
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, EventsOptionsBuilder, InspectContainerOptions,
     InspectNetworkOptions, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
-    RemoveContainerOptionsBuilder, StartContainerOptions, StopContainerOptionsBuilder,
+    RemoveContainerOptionsBuilder, RemoveVolumeOptions, StartContainerOptions,
+    StopContainerOptionsBuilder,
 };
 use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::stream::{BoxStream, StreamExt};
@@ -321,6 +322,22 @@ impl Engine for DockerEngine {
         self.api(READ_DEADLINE).find(&path).await.map_err(|failure| self.noted(failure.into()))
     }
 
+    async fn remove_volume(&self, name: &str) -> Result<(), EngineError> {
+        let call = |docker: Docker| async move {
+            docker.remove_volume(name, None::<RemoveVolumeOptions>).await
+        };
+        absent_is_fine(self.call(CHANGE_DEADLINE, call).await)
+    }
+
+    async fn running_tasks_with(&self, volume: &str) -> Result<Vec<TaskId>, EngineError> {
+        let filters = [("volume".to_owned(), vec![volume.to_owned()])].into();
+        let options = ListContainersOptionsBuilder::new().filters(&filters).build();
+        let call = |docker: Docker| async move { docker.list_containers(Some(options)).await };
+        let containers = self.call(READ_DEADLINE, call).await?.into_iter();
+        let tasks = containers.filter_map(|container| container.labels?.remove(TASK_ID_LABEL));
+        Ok(tasks.map(TaskId::from_text).collect())
+    }
+
     async fn connect(&self, id: &str, endpoint: &EndpointRequest) -> Result<(), EngineError> {
         let request = NetworkConnectRequest {
             container: id.to_owned(),
@@ -355,6 +372,12 @@ impl Engine for DockerEngine {
 
     async fn remove_container(&self, id: &str) -> Result<(), EngineError> {
         let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
+        let call = |docker: Docker| async move { docker.remove_container(id, Some(options)).await };
+        absent_is_fine(self.call(CHANGE_DEADLINE, call).await)
+    }
+
+    async fn remove_container_only(&self, id: &str) -> Result<(), EngineError> {
+        let options = RemoveContainerOptionsBuilder::new().force(true).build();
         let call = |docker: Docker| async move { docker.remove_container(id, Some(options)).await };
         absent_is_fine(self.call(CHANGE_DEADLINE, call).await)
     }

@@ -369,6 +369,7 @@ mod tests {
                     empty: {},
                     empty_after_stop: {},
                     shared: {},
+                    unnamed: {},
                 },
                 devices: {},
                 egress_sources: {},

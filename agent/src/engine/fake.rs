@@ -38,6 +38,7 @@ struct FakeContainer {
     has_program: bool,
     state: ContainerState,
     networks: Vec<String>,
+    volumes: Vec<String>,
 }
 
 #[derive(Default)]
@@ -218,6 +219,7 @@ impl FakeEngine {
             health: Health::Unchecked,
             has_program: true,
             state: ContainerState::Running { pid: 7, health: Health::Unchecked },
+            volumes: Vec::new(),
             networks: Vec::new(),
         };
         self.state().containers.insert(id.to_owned(), container);
@@ -377,6 +379,7 @@ impl Engine for FakeEngine {
             task_id: Some(container.task.clone()),
             state: container.state.clone(),
             networks: container.networks.clone(),
+            mounts: Vec::new(),
         }))
     }
 
@@ -444,6 +447,7 @@ impl Engine for FakeEngine {
                 has_program: body["Cmd"][0] != ABSENT_PROGRAM,
                 state: ContainerState::Created,
                 networks: vec![mode.to_owned()],
+                volumes: super::volumes::fillable(request).into_iter().collect(),
             };
             state.containers.insert(id.clone(), container);
             Ok(id)
@@ -455,6 +459,29 @@ impl Engine for FakeEngine {
 
     async fn volume(&self, name: &str) -> Result<Option<EngineVolume>, EngineError> {
         Ok(self.read()?.volumes.get(name).cloned())
+    }
+
+    async fn remove_volume(&self, name: &str) -> Result<(), EngineError> {
+        self.write(format!("remove volume {name}"), |state| Ok(state.volumes.remove(name)))
+            .map(drop)
+    }
+
+    async fn running_tasks_with(&self, volume: &str) -> Result<Vec<TaskId>, EngineError> {
+        let has_volume = |container: &&FakeContainer| {
+            matches!(container.state, ContainerState::Running { .. })
+                && container.volumes.iter().any(|name| name == volume)
+        };
+        let state = self.read()?;
+        Ok(state
+            .containers
+            .values()
+            .filter(has_volume)
+            .map(|container| container.task.clone())
+            .collect())
+    }
+
+    async fn remove_container_only(&self, id: &str) -> Result<(), EngineError> {
+        self.remove_container(id).await
     }
 
     async fn connect(&self, id: &str, endpoint: &EndpointRequest) -> Result<(), EngineError> {

@@ -92,9 +92,19 @@ pub struct ContainerFacts {
     pub state: ContainerState,
     /// Names of the container's networks, attached or to be attached at the start.
     pub networks: Vec<String>,
+    pub mounts: Vec<WritableMount>,
     pub is_oom_killed: bool,
     /// Output of the last health check, if it has failed.
     pub failed_check: Option<String>,
+}
+
+/// Volume or path of the node that a container can write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WritableMount {
+    pub target: String,
+    /// Path on the node.
+    pub path: PathBuf,
+    pub volume: Option<String>,
 }
 
 /// Engine network that the agent created.
@@ -180,6 +190,12 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns the volume with this name, or `None`.
     async fn volume(&self, name: &str) -> Result<Option<EngineVolume>, EngineError>;
 
+    /// Removes a volume; a missing volume is no error. `Conflict` if a container has it.
+    async fn remove_volume(&self, name: &str) -> Result<(), EngineError>;
+
+    /// Returns the tasks whose containers run with a volume.
+    async fn running_tasks_with(&self, volume: &str) -> Result<Vec<TaskId>, EngineError>;
+
     /// Connects a container that has not started to a further network.
     async fn connect(&self, id: &str, endpoint: &EndpointRequest) -> Result<(), EngineError>;
 
@@ -196,6 +212,9 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Removes a container by force, with its anonymous volumes; a missing container is no error.
     async fn remove_container(&self, id: &str) -> Result<(), EngineError>;
+
+    /// Like `remove_container`, but all volumes stay.
+    async fn remove_container_only(&self, id: &str) -> Result<(), EngineError>;
 
     /// Returns the networks with the agent's label.
     async fn networks(&self) -> Result<Vec<EngineNetwork>, EngineError>;

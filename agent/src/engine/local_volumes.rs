@@ -40,10 +40,8 @@ pub(super) async fn list(data_folder: &str, before: &NodeVolumes) -> NodeVolumes
         return NodeVolumes::default();
     }
     let folder = Path::new(data_folder).join("volumes");
-    let found = tokio::task::spawn_blocking(move || {
-        let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
-        read(&folder.canonicalize()?, &mount_points(&String::from_utf8_lossy(&mounts)))
-    });
+    let found =
+        tokio::task::spawn_blocking(move || read(&folder.canonicalize()?, &SharedStorage::read()));
     let (volumes, reason) = match found.await.unwrap_or_else(|error| Err(error.into())) {
         Ok(volumes) => (volumes, "too many volumes: remove unused ones".to_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return NodeVolumes::default(),
@@ -62,18 +60,32 @@ pub(super) async fn list(data_folder: &str, before: &NodeVolumes) -> NodeVolumes
     volumes
 }
 
-/// Returns the mount points in the text of `/proc/self/mounts`, each with true for a shared file system.
-fn mount_points(mounts: &str) -> BTreeMap<PathBuf, bool> {
-    let point = |line: &str| {
-        let mut fields = line.split(' ').skip(1);
-        let path = fields.next()?.replace("\\040", " ");
-        let kind = fields.next()?;
-        Some((path.into(), SHARED_FILE_SYSTEMS.iter().any(|shared| kind.starts_with(shared))))
-    };
-    mounts.lines().filter_map(point).collect()
+/// The node's mount points, each with true for a shared file system.
+pub(crate) struct SharedStorage(BTreeMap<PathBuf, bool>);
+
+impl SharedStorage {
+    pub(crate) fn read() -> Self {
+        let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
+        Self::parse(&String::from_utf8_lossy(&mounts))
+    }
+
+    fn parse(mounts: &str) -> Self {
+        let point = |line: &str| {
+            let mut fields = line.split(' ').skip(1);
+            let path = fields.next()?.replace("\\040", " ");
+            let kind = fields.next()?;
+            Some((path.into(), SHARED_FILE_SYSTEMS.iter().any(|shared| kind.starts_with(shared))))
+        };
+        Self(mounts.lines().filter_map(point).collect())
+    }
+
+    /// True for a path on a shared file system. Links are not followed.
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        path.ancestors().find_map(|ancestor| self.0.get(ancestor)) == Some(&true)
+    }
 }
 
-fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<NodeVolumes> {
+fn read(folder: &Path, storage: &SharedStorage) -> io::Result<NodeVolumes> {
     let mut local = BTreeSet::new();
     let mut shared = BTreeSet::new();
     for entry in std::fs::read_dir(folder)? {
@@ -83,8 +95,7 @@ fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<Nod
         if is_anonymous(&name) || entry.file_type().is_ok_and(|kind| !kind.is_dir()) {
             continue;
         }
-        let is_mounted = data.ancestors().find_map(|path| mount_points.get(path)) == Some(&true);
-        let is_shared = is_mounted || has_options(&entry.path()) || data.is_symlink();
+        let is_shared = storage.contains(&data) || has_options(&entry.path()) || data.is_symlink();
         if is_shared { &mut shared } else { &mut local }.insert(name);
     }
     let local = bounded(local);
@@ -179,7 +190,7 @@ mod tests {
         std::os::unix::fs::symlink("/mnt/gluster", folder.join("linked/_data")).unwrap();
         let mounts = format!("a {0}/nfs/_data nfs4 rw\nb {0}/disk/_data ext4 rw", folder.display());
         let NodeVolumes { local, empty, shared, .. } =
-            read(folder, &mount_points(&mounts)).unwrap();
+            read(folder, &SharedStorage::parse(&mounts)).unwrap();
         assert_eq!(
             format!("{local:?} {empty:?} {shared:?}"),
             r#"{"disk", "empty"} {"empty"} {"linked", "nfs"}"#

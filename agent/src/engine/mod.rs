@@ -36,5 +36,5 @@ pub use events::EngineEvent;
 pub use facts::EngineFacts;
 pub use interface::{
     ContainerFacts, ContainerState, EXIT_CODE_LOST, Engine, EngineError, EngineNetwork,
-    EngineVolume, Health, KILLED, LogBytes, StandaloneContainer, take_down,
+    EngineVolume, Health, KILLED, LogBytes, StandaloneContainer, WritableMount, take_down,
 };

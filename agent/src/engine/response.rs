@@ -4,14 +4,15 @@ use bollard::errors::Error;
 use bollard::models::{
     ContainerInspectResponse, ContainerState as EngineState, ContainerStateStatusEnum as Status,
     ContainerSummary, ContainerSummaryStateEnum as SummaryState, EndpointSettings,
-    HealthStatusEnum, Network,
+    HealthStatusEnum, MountPoint, Network,
 };
 use swarmnet_docker_client::{ApiFailure, Cause};
 use swarmnet_model::TaskId;
 
 use super::events::TASK_ID_LABEL;
 use super::{
-    ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, KILLED, StandaloneContainer,
+    ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, KILLED,
+    StandaloneContainer, WritableMount,
 };
 use crate::error::causes;
 use crate::wiring::NETWORK_LABEL;
@@ -79,9 +80,15 @@ pub(super) fn container_facts(answer: ContainerInspectResponse) -> Option<Contai
         task_id: task_id.map(TaskId::from_text),
         state: container_state(&state, retries),
         networks,
+        mounts: answer.mounts.into_iter().flatten().filter_map(writable_mount).collect(),
         is_oom_killed: state.oom_killed == Some(true),
         failed_check: failed_check(&state),
     })
+}
+
+fn writable_mount(mount: MountPoint) -> Option<WritableMount> {
+    let path = mount.source.filter(|_| mount.rw == Some(true))?.into();
+    Some(WritableMount { target: mount.destination?, path, volume: mount.name })
 }
 
 fn failed_check(state: &EngineState) -> Option<String> {

@@ -1,8 +1,10 @@
-//! Pure: named volumes in the request for a container.
+//! Pure: volumes in the request for a container.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
-use bollard::models::{MountType, MountVolumeOptions};
+use bollard::models::{Mount as EngineMount, MountType, MountVolumeOptions};
+use swarmnet_docker_client::objects::Image;
 
 use super::{ContainerRequest, EngineVolume};
 
@@ -14,6 +16,72 @@ pub(crate) fn fillable(request: &ContainerRequest) -> BTreeSet<String> {
     let copies = |options: &MountVolumeOptions| options.no_copy != Some(true);
     let named = named(request).filter(|(_, options)| options.is_none_or(copies));
     named.map(|(name, _)| name.to_owned()).collect()
+}
+
+/// Returns the mounts for which the engine would create local volumes, after adding those that the image declares.
+pub(crate) fn anonymous<'r>(
+    request: &'r mut ContainerRequest,
+    image: &Image,
+) -> Vec<&'r mut EngineMount> {
+    let mounts = request.body.host_config.get_or_insert_default().mounts.get_or_insert_default();
+    let declared =
+        image.config["Volumes"].as_object().into_iter().flat_map(|volumes| volumes.keys());
+    for target in declared.filter(|target| target.starts_with('/')) {
+        let is_there =
+            |mount: &EngineMount| mount.target.as_deref().map(Path::new) == Some(Path::new(target));
+        if !mounts.iter().any(is_there) {
+            let target = Some(target.clone());
+            mounts.push(EngineMount {
+                typ: Some(MountType::VOLUME),
+                target,
+                ..EngineMount::default()
+            });
+        }
+    }
+    let is_anonymous = |mount: &&mut EngineMount| {
+        mount.typ == Some(MountType::VOLUME)
+            && mount.source.is_none()
+            && mount.read_only != Some(true)
+            && has_no_driver(mount)
+    };
+    mounts.iter_mut().filter(is_anonymous).collect()
+}
+
+fn has_no_driver(mount: &EngineMount) -> bool {
+    let driver = mount.volume_options.as_ref().and_then(|options| options.driver_config.as_ref());
+    driver.is_none_or(|driver| {
+        matches!(driver.name.as_deref(), None | Some("" | LOCAL))
+            && driver.options.as_ref().is_none_or(|options| options.is_empty())
+    })
+}
+
+/// Place of the files at a path of a container.
+pub(crate) enum Storage {
+    /// Directory of a named volume or a bind mount.
+    Local(PathBuf),
+    /// Volume with a driver, whose files the node cannot see before it is mounted.
+    Remote,
+    /// The container's own files, or a new volume.
+    Temporary,
+}
+
+/// Returns the storage of the closest mount at or above a path. `volumes_folder` has the engine's local volumes.
+pub(crate) fn storage_at(
+    request: &ContainerRequest,
+    path: &Path,
+    volumes_folder: &Path,
+) -> Storage {
+    let mounts =
+        || request.body.host_config.iter().flat_map(|config| config.mounts.iter().flatten());
+    let mount_at =
+        |path: &Path| mounts().find(|mount| mount.target.as_deref().map(Path::new) == Some(path));
+    let Some(mount) = path.ancestors().find_map(mount_at) else { return Storage::Temporary };
+    match (&mount.source, mount.typ == Some(MountType::VOLUME)) {
+        (None, _) => Storage::Temporary,
+        (Some(_), true) if !has_no_driver(mount) => Storage::Remote,
+        (Some(name), true) => Storage::Local(volumes_folder.join(name).join("_data")),
+        (Some(source), false) => Storage::Local(source.into()),
+    }
 }
 
 /// Returns the driver options requested for the container's volumes, by volume name.

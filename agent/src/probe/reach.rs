@@ -32,7 +32,9 @@ pub(crate) async fn reached(maps: &Maps, peers: Vec<Peer>) -> Vec<NodeId> {
         match result {
             Ok(true) => reached.push(peer.node_id.clone()),
             Ok(false) => {}
-            Err(error) => warn!(node.id = %peer.node_id, %error, "cannot probe a lost node"),
+            Err(error) => {
+                warn!(node.id = %peer.node_id, %error, "cannot probe a lost node; this node does not count as reaching it")
+            }
         }
     }
     reached

@@ -182,6 +182,9 @@ impl Sessions {
     async fn try_one(&mut self, addr: &str) -> AttemptResult {
         let opened = self.open(addr).await;
         let had_session = opened.is_ok();
+        if opened.as_ref().is_err_and(SessionError::is_clone) {
+            self.parts.stop_as_clone();
+        }
         if opened.as_ref().err().is_none_or(SessionError::is_unknown_node) {
             self.parts.wiring.floating().set_removed(!had_session);
         }

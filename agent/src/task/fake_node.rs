@@ -23,6 +23,7 @@ use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::files::FileStore;
 use crate::managers::received_view::{ReceivedView, ViewSource};
 use crate::managers::task_reports::Reporter;
+use crate::slot_data::SlotData;
 use crate::task::leases::Leases;
 
 /// Task runner over a fake engine; tests send the views.
@@ -57,6 +58,7 @@ pub(super) fn node(engine: &Arc<FakeEngine>) -> Node {
         cleanup: None,
         fetcher: None,
         inherited_volumes: None,
+        slot_data: Arc::new(SlotData::open(engine.clone(), "/nowhere".into())),
         engine: engine.clone(),
         wiring: wiring.clone(),
         reporter: reporter.clone(),

@@ -1,6 +1,6 @@
 //! Anonymous volumes that the first task of a slot takes over from its predecessor in Docker Swarm.
 //!
-//! `swarmnet migrate` leaves a file for each such slot. Later tasks get new volumes, as in Docker.
+//! `swarmnet migrate` leaves a file for each such slot. The slot then keeps these volumes like its own.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -23,6 +23,7 @@ use crate::engine::facts::EngineFacts;
 use crate::engine::{ContainerFacts, ContainerState, Engine, EngineError, volumes};
 use crate::etc_files::{self, engine_dns::EngineDns, hosts::hosts};
 use crate::files::FileStore;
+use crate::slot_data::SlotData;
 use crate::task::step_input::PreparedTask;
 use crate::wiring::{PrepareError, TaskNetworks, Wiring};
 
@@ -30,18 +31,19 @@ use crate::wiring::{PrepareError, TaskNetworks, Wiring};
 const HOSTNAME_LENGTH: usize = 12;
 
 /// Facts about the node that go into its containers.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct NodeFacts {
     pub(super) node_id: NodeId,
     pub(super) hostname: String,
     pub(super) inherited_volumes: Option<PathBuf>,
+    pub(super) slot_data: Arc<SlotData>,
 }
 
 /// Creates networks, image and container of a task.
 pub(super) struct Preparer {
     engine: Arc<dyn Engine>,
     wiring: Arc<dyn Wiring>,
-    node: NodeFacts,
+    pub(super) node: NodeFacts,
     facts: watch::Receiver<Option<EngineFacts>>,
     images: TaskImages,
     creator: ContainerCreator,
@@ -116,6 +118,7 @@ impl Preparer {
                 if has_secret_variables(&task.spec.container) {
                     request.fill_secrets(&self.files.read(task)?, &context)?;
                 }
+                self.node.slot_data.name_volumes(task, &mut request, view).await?;
                 // The file must exist first: the engine refuses to mount a missing file.
                 write_hosts(task, &networks, &request, "")?;
                 let id = self.creator.create(&task.id, &request).await?;

@@ -32,6 +32,7 @@ use crate::engine::{Engine, EngineError, EngineFacts};
 use crate::files::FileStore;
 use crate::managers::received_view::ReceivedView;
 use crate::managers::task_reports::Reporter;
+use crate::slot_data::SlotData;
 use crate::wiring::Wiring;
 use crate::wiring::task_networks::networks_of_plain_containers;
 use absence::EngineAbsence;
@@ -65,6 +66,7 @@ pub struct RunnerParts {
     pub fetcher: Option<ImageFetcher>,
     /// Folder with the anonymous volumes of tasks from Docker Swarm.
     pub inherited_volumes: Option<PathBuf>,
+    pub slot_data: Arc<SlotData>,
     /// True while the node has neither tasks nor networks.
     pub idle: watch::Sender<bool>,
 }
@@ -109,6 +111,7 @@ impl Runner {
             node_id: parts.node_id.clone(),
             hostname: parts.hostname,
             inherited_volumes: parts.inherited_volumes,
+            slot_data: parts.slot_data,
         };
         let images = TaskImages::new(Arc::clone(&parts.engine), parts.cleanup, parts.fetcher);
         let preparer = Preparer::new(

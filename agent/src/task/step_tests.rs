@@ -48,6 +48,7 @@ fn container(state: ContainerState) -> Option<ContainerFacts> {
         is_oom_killed: false,
         failed_check: None,
         networks: Vec::new(),
+        mounts: Vec::new(),
     })
 }
 

@@ -21,6 +21,7 @@ use crate::engine::{ContainerFacts, ContainerState, EXIT_CODE_LOST, Engine, Engi
 use crate::error::chain;
 use crate::files::SecretMask;
 use crate::managers::task_reports::Reporter;
+use crate::slot_data::SlotData;
 use crate::task::blocker::TIMEOUT;
 use crate::task::step_input::{Action, Goal, PreparedTask, StepInput, is_running};
 use crate::wiring::Wiring;
@@ -33,6 +34,9 @@ const CHANGES_MAX: usize = 8;
 const LONG_CHANGE: Duration = Duration::from_secs(5);
 /// Most containers in their grace period at the same time: waiting costs little.
 const STOPS_MAX: usize = 256;
+/// Error of a task that waits for its predecessor to stop, and the time between its checks.
+const VOLUME_IN_USE: &str = "an earlier task still uses an anonymous volume of this task";
+const VOLUME_RECHECK: Duration = Duration::from_millis(500);
 /// Stands for an error whose secrets cannot be masked, because they are gone after a reboot.
 const WITHHELD: &str = "see `docker inspect` of the container for the error";
 
@@ -55,6 +59,7 @@ pub(super) struct TaskMemory {
     awaited_since: Option<Instant>,
     listens: bool,
     admits_clients: bool,
+    has_recorded_mounts: bool,
     unhealthy: bool,
     released: bool,
 }
@@ -173,6 +178,12 @@ impl Worker {
                 // Only its facts tell whether the returned engine has ended the container.
                 self.preparer.engine_facts()?;
             }
+            // A container from before a restart of the daemon may have mounts without a record.
+            if let Some(started) =
+                container.as_ref().filter(|known| known.state != ContainerState::Created)
+            {
+                self.record_mounts(job, started).await;
+            }
             self.admit_clients(job, container.as_ref()).await;
             let action = self.settle(job, container.as_ref());
             if action != Action::Rest {
@@ -239,6 +250,17 @@ impl Worker {
             }
             ContainerState::Running { .. } | ContainerState::Created => {}
             ContainerState::Exited { .. } | ContainerState::Dead => job.memory.process = None,
+        }
+    }
+
+    fn slot_data(&self) -> &SlotData {
+        &self.preparer.node.slot_data
+    }
+
+    async fn record_mounts(&self, job: &mut Job, container: &ContainerFacts) {
+        if let Some(task) = job.task.as_ref().filter(|_| !job.memory.has_recorded_mounts) {
+            self.slot_data().note_start(task, container).await;
+            job.memory.has_recorded_mounts = true;
         }
     }
 
@@ -317,13 +339,23 @@ impl Worker {
             Action::Rest | Action::Again => return Ok(ActionResult::End(NextJob::Rest)),
             Action::Forget => {
                 self.wiring.forget(&job.task_id).await;
+                self.slot_data().forget(|task| *task == job.task_id).await;
                 return Ok(ActionResult::End(NextJob::Forget));
             }
             Action::AwaitWithdrawal { at_most } => {
                 return Ok(ActionResult::End(NextJob::After(at_most)));
             }
             Action::Prepare => return Ok(self.prepare(job, container).await),
-            Action::Start { container } => return Ok(self.start(job, &container).await),
+            Action::Start { container: id } => {
+                if self.slot_data().is_volume_in_use(&job.task_id).await? {
+                    self.hinder(job, VOLUME_IN_USE);
+                    return Ok(ActionResult::End(NextJob::After(VOLUME_RECHECK)));
+                }
+                if let Some(container) = container {
+                    self.record_mounts(job, container).await;
+                }
+                return Ok(self.start(job, &id).await);
+            }
             Action::AwaitListening { pid } => {
                 let ports = job.task.as_ref().map(|task| task.endpoint_spec.ports.as_slice());
                 let began_at = *job.memory.awaited_since.get_or_insert_with(Instant::now);
@@ -346,6 +378,9 @@ impl Worker {
             Action::Release => {
                 self.wiring.release(&job.task_id).await;
                 job.memory.released = true;
+            }
+            Action::Remove { container } if self.slot_data().has_volumes_of(&job.task_id) => {
+                self.removals.run(self.engine.remove_container_only(&container)).await?;
             }
             Action::Remove { container } => {
                 self.removals.run(self.engine.remove_container(&container)).await?;

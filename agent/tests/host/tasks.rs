@@ -13,6 +13,7 @@ use swarmnet_agent::engine::{DockerEngine, Engine};
 use swarmnet_agent::files::{FileSource, FileStore, FilesError};
 use swarmnet_agent::managers::received_view::{ReceivedView, ViewSource};
 use swarmnet_agent::managers::task_reports::Reporter;
+use swarmnet_agent::slot_data::{RECORDS_FILE, SlotData};
 use swarmnet_agent::task::EngineNetworks;
 use swarmnet_agent::task::leases::Leases;
 use swarmnet_agent::task::runner::{Runner, RunnerParts, lives};
@@ -124,6 +125,10 @@ impl Node {
             cleanup: None,
             fetcher: None,
             inherited_volumes: None,
+            slot_data: Arc::new(SlotData::open(
+                Arc::clone(&engine),
+                host.directory.path().join(RECORDS_FILE),
+            )),
             engine: Arc::clone(&engine),
             wiring: wiring.clone(),
             reporter: reporter.clone(),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarmnet_docker_client::objects::{Volume, VolumeList};
+use swarmnet_model::service::SERVICE_NAME_LABEL;
 
 use crate::app::Exchange;
 use crate::error::ApiError;
@@ -90,11 +91,14 @@ fn wants_all(filters: &Filters) -> Result<bool, ApiError> {
 }
 
 /// True for a volume with a generated name. A volume with mount options holds data elsewhere: no
-/// engine prunes such a volume.
+/// engine prunes such a volume. The agent removes those of services itself, because a slot may need them again.
 fn is_anonymous(volume: &Volume) -> bool {
     let name = &volume.name;
     let digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    name.len() == ANONYMOUS_DIGITS && name.bytes().all(digit) && volume.options.is_empty()
+    name.len() == ANONYMOUS_DIGITS
+        && name.bytes().all(digit)
+        && volume.options.is_empty()
+        && !volume.labels.contains_key(SERVICE_NAME_LABEL)
 }
 
 fn fits(volume: &Volume, filters: &Filters) -> bool {
@@ -127,6 +131,8 @@ mod tests {
             assert!(!is_anonymous(&volume(named, Value::Null)), "{named}");
         }
         assert!(!is_anonymous(&Volume::default()));
+        let of_service = json!({"Name": made, "Labels": {SERVICE_NAME_LABEL: "db"}});
+        assert!(!is_anonymous(&serde_json::from_value(of_service).unwrap()));
     }
 
     #[test]

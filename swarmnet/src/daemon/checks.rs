@@ -16,8 +16,8 @@ use swarmnet_model::diagnostics::health::Finding;
 use tokio::sync::watch;
 
 use crate::config::Config;
+use crate::engine::second_writers;
 use crate::engine::setup::EngineSetup;
-use crate::engine::{hidden_volumes, second_writers};
 
 /// Shorter than the agent's wait for all checks, at whose end only the engine can be the slow one.
 const CHECK_DEADLINE: Duration = Duration::from_millis(3_800);
@@ -65,9 +65,8 @@ async fn findings(
     });
     // The agent names an engine that does not answer.
     let engine = Api::new(&config.engine);
-    let (setup, hidden, writers, tables, firewall) = tokio::join!(
+    let (setup, writers, tables, firewall) = tokio::join!(
         EngineSetup::observe(&engine, &config.socket),
-        hidden_volumes::findings(&engine, &host),
         second_writers::findings(&engine, &host),
         in_time(tables(Arc::clone(&config), bans, host.clone())),
         in_time(firewall(Arc::clone(&config), host.clone()))
@@ -94,7 +93,6 @@ async fn findings(
     setup
         .iter()
         .flat_map(|it| it.findings(&host))
-        .chain(hidden.unwrap_or_default())
         .chain(writers.unwrap_or_default())
         .chain(closed)
         .chain(config.retired_options.iter().map(|option| option.finding(&host)))

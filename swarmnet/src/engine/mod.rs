@@ -3,7 +3,6 @@
 //! Tasks belong to `agent`, pass-through to `engine-api`, and the calls of moves and other checks to
 //! `docker-client`.
 
-pub(crate) mod hidden_volumes;
 pub(crate) mod second_writers;
 pub(crate) mod setup;
 
