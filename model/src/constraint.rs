@@ -79,11 +79,6 @@ impl Constraint {
         matches!(self.key, Key::Os | Key::Architecture | Key::EngineLabel(_))
     }
 
-    /// True if no `docker node update` changes which nodes meet the constraint.
-    pub fn is_about_identity(&self) -> bool {
-        matches!(self.key, Key::Id | Key::Hostname)
-    }
-
     /// True for the kind of constraint by which users pin a service to one node.
     pub fn can_name_node(&self) -> bool {
         self.equal && matches!(self.key, Key::Id | Key::Hostname | Key::Ip | Key::NodeLabel(_))

@@ -197,7 +197,7 @@ codes! {
     "Volumes" {
         VolumeUnavailable = "volume-unavailable", "a task waits for its data",
             message: "task db.1 waits for its data",
-            cause: "the node with its [local volume](../concepts/volumes.md#tasks-that-wait-for-a-volume) is down, drained, full, excluded or replaced; its volumes are on different nodes; or the swarm was restored",
+            cause: "the node with its [local volume](../concepts/volumes.md#tasks-that-wait-for-a-volume) is down, drained, full, excluded or removed; its volumes are on different nodes; or the swarm was restored",
             fix: "bring the node back, `swarmnet volume move`, [import a backup](../guides/recover.md), or `swarmnet volume accept`",
             message: "… local volume data is on node01, node02: the newest copy is unknown",
             cause: "no node is known as the last writer of the [volume](../concepts/volumes.md)",
@@ -207,7 +207,7 @@ codes! {
             fix: "[`swarmnet volume move`](../guides/replace-node.md#move-the-volumes)";
         VolumeDataMissing = "volume-data-missing", "a task has started without its data, or possibly with old data",
             message: "task db.1 has started on node02 without the data of volume data",
-            cause: "the node with the volume was removed, or a constraint excludes it",
+            cause: "under swarmnet 0.5, the node with the volume was removed or excluded",
             fix: "move the data with `swarmnet volume move --from`, restore it, or `swarmnet volume accept data`",
             message: "… the restored backup does not tell whether the copy on node01 is outdated",
             cause: "the task or its volume has changed nodes since the backup",

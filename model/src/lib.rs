@@ -83,7 +83,7 @@ pub use node::relay::{RelayCommand, RelayShare};
 pub use node::resources::GenericResource;
 pub use node::{
     Availability, CertificateCommand, Node, NodeCertificate, NodeDescription, NodeSpec, NodeState,
-    NodeStatus, NodeVolumes, Role,
+    NodeStatus, NodeVolumes, Role, UnnamedData,
 };
 pub use object_version::Version;
 pub use protocol::Protocol;

@@ -25,7 +25,7 @@ pub const SESSION_QUEUE_MAX: usize = 64;
 pub const STATUSES_PER_REPORT: usize = 1_000;
 /// Bytes of a node's description: names, labels, plugins and routes of an engine need a few
 /// thousand. Every manager stores the description.
-pub const DESCRIPTION_BYTES_MAX: usize = 64 << 10;
+pub const DESCRIPTION_BYTES_MAX: usize = 80 << 10;
 /// Bytes that a node may cause in the managers' log per second, on average: a hundred tasks that
 /// restart without end need a tenth.
 pub const LOG_BYTES_PER_NODE_SECOND: usize = 256 << 10;

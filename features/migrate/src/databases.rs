@@ -35,7 +35,8 @@ pub(crate) async fn notes(engine: &Api, is_manager: bool) -> anyhow::Result<Vec<
         let path = format!("/containers/{}/json", listed.id);
         let Some(details) = engine.find::<Value>(&path).await? else { continue };
         let may_be_single = service.is_none_or(|service| service.replicas() == 1);
-        for mount in listed.mounts.iter().filter(|mount| mount.is_writable).cloned() {
+        for mount in listed.mounts.iter().filter(|mount| mount.is_writable) {
+            let mount = mount.clone();
             let container = container_spec(&details);
             let found = spawn_blocking(move || describe(&container, &mount, may_be_single)).await?;
             notes.extend(found.map(|text| format!("{name} {text}")));

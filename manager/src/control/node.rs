@@ -111,6 +111,9 @@ pub(super) fn remove(tables: &Tables, id: &NodeId, force: bool) -> Result<CallDe
     if node.status.state == NodeState::Ready && !force {
         return refused(format!("node {id} is not down and can't be removed"));
     }
+    if !force {
+        super::volume_consent::check_removal(tables, node)?;
+    }
     let mut decision = CallDecision::done(Change::RemoveNode { id: id.clone() });
     if let Some(successor) = Namesakes::of(tables).successor(node) {
         let mut heir = successor.clone();

@@ -121,16 +121,15 @@ mod tests {
     }
 
     #[test]
-    fn the_first_policy_and_a_consent_are_stored_together() {
+    fn the_first_policy_and_an_original_replica_are_stored_together() {
         let mut world = World::given(
             "node n1 volume=data wrote=data\nnode n2\nnetwork apps 10.0.1.0/24\nservice db net=apps volume=data",
         );
-        let changes =
-            world.updated("db", &["swarmnet.policy.egress=none", "constraint=node.hostname==n2"]);
+        let changes = world.updated("db", &["swarmnet.policy.egress=none", "replicas=2"]);
         let decision = CallDecision { changes, reply: swarmnet_model::Reply::Done };
         world.write(admit(&world.tables, decision).unwrap().changes);
         assert!(world.tables.cluster.as_ref().unwrap().uses_policy);
-        assert_eq!(world.tables.volume_records().consents.len(), 1);
+        assert_eq!(world.tables.volume_records().original_replicas.len(), 1);
     }
 
     #[test]

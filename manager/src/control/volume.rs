@@ -81,8 +81,8 @@ pub(super) fn decide(
         VolumeCall::Commit(id) => changes = commit(tables, &mut records, id, moves_pins, now)?,
         VolumeCall::Abort(id) => records.moves.retain(|record| record.id != *id),
         VolumeCall::AcceptLoss { volume } => {
-            volume_consent::accept_loss(tables, &mut records, volume)?;
-            records.note_event(now, volume, format!("loss of volume {volume} accepted"));
+            volume_consent::accept(tables, &mut records, volume)?;
+            records.note_event(now, volume, format!("loss of the data of {volume} accepted"));
         }
     }
     changes.extend(Change::put_volume_records(tables, records));

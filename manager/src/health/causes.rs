@@ -5,6 +5,7 @@ use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::{shell_word, short_list};
 use swarmnet_model::node::placement::Placement;
 use swarmnet_model::node::resources::NANO_CPUS;
+use swarmnet_model::rules::databases::is_data_folder;
 use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::{
     Availability, Node, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
@@ -113,6 +114,10 @@ fn remedy(evidence: &Evidence<'_>, task: &Task) -> String {
                 .is_some_and(|error| error.ends_with(&format!(" {}", mount.source)))
     };
     match task.spec.container.mounts.iter().find(is_refused) {
+        Some(mount) if is_data_folder(&task.spec.container.image, &mount.target) => format!(
+            "mount the disk with {} on {host}, or restore its files. In a new directory, the database starts empty",
+            shell_word(&mount.source)
+        ),
         Some(mount) => format!(
             "copy the path to {host}, or create it there: mkdir -p {}",
             shell_word(&mount.source)

@@ -8,7 +8,6 @@ use swarmnet_model::rules::shared_writers::is_held;
 use swarmnet_model::{FindingCode, Node, NodeId, NodeReason, NodeState, Tables};
 
 use super::progress::is_connecting;
-use super::volumes::without_node;
 use crate::nodes::lost_labels;
 use crate::nodes::namesakes::Namesakes;
 
@@ -50,7 +49,9 @@ fn held_writers(tables: &Tables, namesakes: &Namesakes<'_>, node: &Node) -> Opti
 
 fn down_node(namesakes: &Namesakes<'_>, node: &Node) -> Finding {
     let host = node.hostname();
-    let removal = without_node(namesakes, node);
+    let force = if node.status.reason == Some(NodeReason::Left) { "" } else { " --force" };
+    let removal =
+        format!("If it does not come back: docker node rm{force} {}", namesakes.reference(node));
     if node.status.reason == Some(NodeReason::Moving) {
         let remedy = format!(
             "start the node, and run `swarmnet migrate` there. To start its tasks on other nodes: docker node \
@@ -82,7 +83,7 @@ fn first_step(namesakes: &Namesakes<'_>, node: &Node) -> String {
     if let Some(successor) = namesakes.successor(node) {
         return format!(
             "this node had the address {}, and node {} has joined with the same name from {}. If that is its \
-             replacement, import any volumes there before you remove this one",
+             replacement, import any volumes there",
             node.status.addr, successor.id, successor.status.addr
         );
     }
@@ -227,7 +228,6 @@ mod tests {
         let down = down_findings(&world.tables);
         assert_eq!(commands(&down), ["docker node rm --force old"]);
         assert!(down[0].remedy.contains("node new has joined with the same name"), "{down:?}");
-        assert!(down[0].remedy.contains("give up the data of volume data"), "{down:?}");
 
         let before = label_findings(&world.tables);
         assert_eq!(before.len(), 1);

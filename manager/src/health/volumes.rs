@@ -7,12 +7,13 @@ use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Claim};
-use swarmnet_model::rules::volume_consent::{hold, required_copies};
+use swarmnet_model::rules::unnamed_data::{self, is_key};
+use swarmnet_model::rules::volume_consent::{holds, required_copies};
 use swarmnet_model::rules::volume_users::VolumeUsers;
-use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
+use swarmnet_model::rules::volume_warnings::acceptance;
+use swarmnet_model::{Node, NodeId, NodeState, Service, Tables, Task, TaskReason};
 
 use super::slots::is_being_replaced;
-use crate::nodes::namesakes::Namesakes;
 
 /// Returns a finding for each task that waits for a volume.
 pub(super) fn waits(copies: &Copies<'_>, service: &Service, tasks: &[&Task]) -> Vec<Finding> {
@@ -70,6 +71,18 @@ fn wait_finding(
 fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
     let volumes = BTreeSet::from_iter(local_volumes::of_task(task).map(|(name, _)| name));
     let name = &service.spec.name;
+    let held = holds(copies.tables, task);
+    if let Some((volume, _)) = held.iter().find(|(volume, _)| !is_key(volume)) {
+        return remedy_for_hold(copies, volume);
+    }
+    if !held.is_empty() {
+        return format!("let the host join the swarm again. {}", acceptance(name));
+    }
+    if let Some(claim) = unnamed_data::awaited_by(copies.tables, task).first()
+        && task.status.reason != Some(TaskReason::AmbiguousVolume)
+    {
+        return format!("{}. {}. {}", way_back(task, claim.node), acceptance(name), as_cache(name));
+    }
     let Some(first) = volumes.first() else {
         return format!("docker service ps --no-trunc {name}");
     };
@@ -78,11 +91,8 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
             "compare the copies, and specify the node with the right one: swarmnet volume accept {first} NODE"
         );
     }
-    if let Some((volume, _)) = hold(copies.tables, task) {
-        return remedy_for_hold(copies, volume);
-    }
     let required = required_copies(copies.tables, &copies.users, task);
-    if let Some(remedy) = remedy_for_split(&copies.namesakes, &required) {
+    if let Some(remedy) = remedy_for_split(&required) {
         return remedy;
     }
     let current = required.first().map(|(_, home)| *home);
@@ -95,28 +105,40 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
             let mut awaited = required.iter().map(|(volume, _)| volume).chain(&volumes);
             let volume = awaited.find(|volume| home.has_volume(volume)).unwrap_or(first);
             let host = home.hostname();
-            let way_back = if required.is_empty() || task.spec.placement.selector().may_match(home)
-            {
-                format!("let {host} take the task")
-            } else {
-                format!("let the constraints admit {host}")
-            };
             format!(
-                "{way_back}, or move the data: swarmnet volume move --from {host} {volume} NODE. \
-                 To start without the data: swarmnet volume accept {volume}. \
-                 If the volume is only a cache: docker service update --label-add {STICKY_VOLUMES}=false {name}"
+                "{}, or move the data: swarmnet volume move --from {host} {volume} NODE. {}. {}",
+                way_back(task, home),
+                acceptance(volume),
+                as_cache(name)
             )
         }
-        Some(home) => remedy_for_lost_node(&copies.namesakes, first, home),
+        Some(home) => remedy_for_lost_node(first, home),
         None => "bring the node with the volume back".to_owned(),
     }
 }
 
-fn remedy_for_lost_node(namesakes: &Namesakes<'_>, volume: &str, home: &Node) -> String {
+fn way_back(task: &Task, home: &Node) -> String {
+    let host = home.hostname();
+    if home.status.state != NodeState::Ready {
+        format!("bring {host} back")
+    } else if task.spec.placement.selector().may_match(home) {
+        format!("let {host} take the task")
+    } else {
+        format!("let the constraints admit {host}")
+    }
+}
+
+fn as_cache(service: &str) -> String {
+    format!(
+        "If the volume is only a cache: docker service update --label-add {STICKY_VOLUMES}=false {service}"
+    )
+}
+
+fn remedy_for_lost_node(volume: &str, home: &Node) -> String {
     format!(
         "bring {} back, or restore a backup: swarmnet volume import {volume} NODE. {}",
         home.hostname(),
-        without_node(namesakes, home)
+        acceptance(volume)
     )
 }
 
@@ -129,7 +151,7 @@ fn remedy_for_hold(copies: &Copies<'_>, volume: &str) -> String {
         if let Some(home) =
             copies.users.current(volume, None).filter(|home| home.status.state == NodeState::Down)
         {
-            return remedy_for_lost_node(&copies.namesakes, volume, home);
+            return remedy_for_lost_node(volume, home);
         }
         return format!(
             "restore a backup: swarmnet volume import {volume} NODE. To start with an empty volume: swarmnet volume accept {volume}"
@@ -142,7 +164,7 @@ fn remedy_for_hold(copies: &Copies<'_>, volume: &str) -> String {
 }
 
 /// Returns the remedy for a task whose volumes are on different nodes.
-fn remedy_for_split(namesakes: &Namesakes<'_>, copies: &[(String, &Node)]) -> Option<String> {
+fn remedy_for_split(copies: &[(String, &Node)]) -> Option<String> {
     let is_ready = |node: &Node| node.status.state == NodeState::Ready;
     let (_, target) = copies.iter().find(|(_, node)| is_ready(node))?;
     let (volume, source) = copies.iter().find(|(_, node)| node.id != target.id)?;
@@ -156,21 +178,9 @@ fn remedy_for_split(namesakes: &Namesakes<'_>, copies: &[(String, &Node)]) -> Op
         format!(
             "bring {} back, or restore this volume, too: swarmnet volume import {volume} {to}. {}",
             source.hostname(),
-            without_node(namesakes, source)
+            acceptance(volume)
         )
     })
-}
-
-/// Returns the advice to remove a node, which names the volumes that go with it.
-pub(super) fn without_node(namesakes: &Namesakes<'_>, node: &Node) -> String {
-    let loss = match node.volume_uses.is_empty() {
-        true => String::new(),
-        false => {
-            format!(", and you give up the data of volume {}", short_list(node.volume_uses.keys()))
-        }
-    };
-    let force = if node.status.reason == Some(NodeReason::Left) { "" } else { " --force" };
-    format!("If it does not come back{loss}: docker node rm{force} {}", namesakes.reference(node))
 }
 
 /// Returns the remedy for a task on `host`, while another node has a copy, too.
@@ -184,7 +194,6 @@ fn choice(name: &str, host: &str, other: &str) -> String {
 pub(super) struct Copies<'t> {
     tables: &'t Tables,
     users: VolumeUsers,
-    namesakes: Namesakes<'t>,
     by_name: BTreeMap<&'t str, Vec<&'t Node>>,
     /// Copies that live tasks of replicated services mount.
     mounted: BTreeSet<(String, &'t NodeId)>,
@@ -195,7 +204,6 @@ impl<'t> Copies<'t> {
         let mut copies = Self {
             tables,
             users: VolumeUsers::of(tables),
-            namesakes: Namesakes::of(tables),
             by_name: BTreeMap::new(),
             mounted: BTreeSet::new(),
         };

@@ -164,6 +164,6 @@ async fn a_node_that_describes_itself_at_length_is_refused() {
     let request = DescribeRequest { description, ..DescribeRequest::default() };
     let refused = dispatcher.describe(request).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::InvalidArgument);
-    assert!(refused.message().starts_with("description: 65537 bytes"), "{refused}");
+    assert!(refused.message().starts_with("description: 81921 bytes"), "{refused}");
     host.kill().await;
 }

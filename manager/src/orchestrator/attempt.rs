@@ -3,11 +3,11 @@
 //! That task shows the attempt for as long as it matters to its slot. Afterwards, the record of a successor does.
 
 use swarmnet_model::labels::compose::DEPENDS_ON;
-use swarmnet_model::rules::local_volumes;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::rules::{local_volumes, unnamed_data};
 use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::task::slot_history::{Attempt, Outcome};
-use swarmnet_model::{Availability, Service, Tables, Task, TaskState, Timestamp};
+use swarmnet_model::{Availability, Node, Service, Tables, Task, TaskState, Timestamp};
 
 use super::slot::{Slot, history_of};
 
@@ -96,8 +96,11 @@ fn outcome_of(task: &Task) -> Outcome {
 /// Returns the time from which the deadline of a task counts. A wait for a volume may have taken days, and the
 /// migration of a Compose project has only the timeout of its deploy.
 pub(super) fn wait_end(tables: &Tables, task: &Task) -> Timestamp {
+    let has_unnamed_data =
+        |node: &Node| unnamed_data::keys(task).any(|key| node.unnamed_data(&key).is_some());
     let may_have_waited = local_volumes::mounts(&task.spec.container).next().is_some()
-        || task.service_labels.contains_key(DEPENDS_ON);
+        || task.service_labels.contains_key(DEPENDS_ON)
+        || tables.node_of(task).is_some_and(has_unnamed_data);
     let last_node = task.slot_facts.last_node.as_ref().and_then(|id| tables.nodes.get(id));
     let returned = last_node.filter(|_| task.waits_for_volume()).map(|node| node.updated_at);
     let end = task.assigned_at().filter(|_| may_have_waited).or(returned);

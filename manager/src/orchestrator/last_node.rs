@@ -1,4 +1,4 @@
-//! Pure: tells new tasks with named volumes where their slot has run last, for the scheduler.
+//! Pure: tells new tasks with volumes where their slot has run last, for the scheduler.
 //!
 //! The new task carries the node, because ended tasks may be forgotten while the task waits.
 
@@ -6,14 +6,24 @@ use std::collections::BTreeMap;
 
 use swarmnet_model::node::placement::Placement;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
-use swarmnet_model::{Node, NodeId, Service, Tables, Task};
+use swarmnet_model::rules::unnamed_data::anonymous_key;
+use swarmnet_model::rules::up_to_date::is_same_but_placement;
+use swarmnet_model::{Node, NodeId, Service, ServiceMode, Tables, Task};
 
 use crate::store::Change;
 
 /// Sets the last node of the tasks that `changes` create; `tasks` are the service's present tasks.
 pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], changes: &mut [Change]) {
     let has_volumes = local_volumes::mounts(&service.spec.task.container).next().is_some();
-    if changes.is_empty() || !has_volumes || service.spec.mode.is_per_node() {
+    let has_anonymous_volumes = |task: &&Task| {
+        let node = task.last_node().and_then(|id| tables.nodes.get(id));
+        let node = node.filter(|node| node.unnamed_keys().next().is_some());
+        node.is_some_and(|node| node.unnamed_data(&anonymous_key(task)).is_some())
+    };
+    if changes.is_empty()
+        || service.spec.mode.is_per_node()
+        || !has_volumes && !tasks.iter().any(has_anonymous_volumes)
+    {
         return;
     }
     let mut oldest_first = tasks.to_vec();
@@ -29,10 +39,16 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], chang
             && let Some(node) = tables.nodes.get(*id)
         {
             // Users spread replicas with `docker service update --force`.
-            let spreads = may_spread
-                && task.spec.force_update != before.spec.force_update
-                && replicas[id] > 1;
-            // A sole writer keeps its node, and the scheduler looks for the consent to leave it.
+            let is_forced = task.spec.force_update != before.spec.force_update;
+            // An update renews anonymous volumes, but the node may yet find a single replica's database in one.
+            let is_single = service.spec.mode == ServiceMode::Replicated { replicas: 1 };
+            let keeps_anonymous =
+                is_same_but_placement(&before.spec, &task.spec) || is_single && !is_forced;
+            let spreads = match has_volumes {
+                true => may_spread && is_forced && replicas[id] > 1,
+                false => !keeps_anonymous,
+            };
+            // A sole writer keeps its node until the operator releases it.
             let is_bound = !local_volumes::bound_to(tables, task).is_empty();
             let leaves = spreads
                 || !is_bound

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use swarmnet_model::rules::local_volumes::Affinity;
 use swarmnet_model::rules::task_history::deciding_of;
+use swarmnet_model::rules::unnamed_data;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::container::MountKind;
 use swarmnet_model::{
@@ -73,6 +74,9 @@ pub fn rebalance(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Pla
             continue;
         }
         let live: Vec<_> = tasks.into_iter().filter(|task| task.is_live()).collect();
+        if live.iter().any(|task| !unnamed_data::awaited_by(tables, task).is_empty()) {
+            continue;
+        }
         let names = local_volumes::mounts(&service.spec.task.container).map(|mount| &mount.source);
         let shared: Vec<_> = names
             .filter(|name| tables.nodes.values().any(|it| it.has_shared_volume(name)))

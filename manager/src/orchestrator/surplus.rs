@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::node::constraint::label_of;
 use swarmnet_model::rules::local_volumes;
+use swarmnet_model::rules::unnamed_data;
 use swarmnet_model::{ContainerSpec, NodeId, ServiceSpec, Tables};
 
 use super::slot::{Slot, SlotKey};
@@ -52,7 +53,11 @@ pub(super) fn surplus(
         let others = slots.keys().rev().filter(|key| Some(*key) != original.as_ref());
         return others.take(count).cloned().collect();
     }
-    let with_data = original.as_ref().or_else(|| on_recorded_home(slots, tables));
+    // The first slot is the one that a scale-up has found with its data.
+    let has_database =
+        |slot: &&Slot<'_>| !unnamed_data::awaited_by(tables, slot.newest()).is_empty();
+    let first = || slots.values().next().filter(has_database).map(|slot| &slot.key);
+    let with_data = original.as_ref().or_else(first).or_else(|| on_recorded_home(slots, tables));
     let spread = &spec.task.placement.spread;
     let unplaced =
         slots.values().rev().filter(|slot| slot.node().is_none() && Some(&slot.key) != with_data);

@@ -7,12 +7,15 @@
 //!
 //! An added replica goes to the node of the original one only if it has run there, or if no other node takes it.
 //!
+//! Anonymous volumes and directories have a single current copy, which `unnamed_data.rs` finds.
+//!
 //! No task waits for a copy that its node has found empty, or whose loss the operator has accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity, Claim};
+use swarmnet_model::rules::unnamed_data::{self, UnnamedClaim};
 use swarmnet_model::rules::volume_consent::{
     expected_copies, is_loss_accepted, is_released, required_copies,
 };
@@ -71,10 +74,38 @@ impl VolumeHome {
         if let Some(home) = homes.pop_if(|home| home.is_binding() && !home.holds(tables, task)) {
             homes.extend(home.release(tables, users, task));
         }
+        for claim in users.unnamed_claims(task) {
+            Self::add_unnamed(claim, task, &mut homes);
+        }
         if !homes.last().is_some_and(Self::is_binding) {
             Self::avoid_original(tables, users, originals, task, &mut homes);
         }
         homes
+    }
+
+    /// Narrows the homes to the node with an anonymous volume or a directory.
+    fn add_unnamed(claim: UnnamedClaim<'_>, task: &Task, homes: &mut Vec<Self>) {
+        let node = &claim.node.id;
+        let is_bound = homes.last().is_some_and(Self::is_binding);
+        if claim.affinity == Affinity::Required {
+            let own = Self {
+                nodes: [node.clone()].into(),
+                volumes: Vec::new(),
+                kind: HomeKind::Required,
+            };
+            let mut home = homes.pop_if(|_| is_bound).unwrap_or(own);
+            if home.nodes.insert(node.clone()) {
+                home.kind = HomeKind::Split;
+            } else if home.kind == HomeKind::Required {
+                home.nodes.retain(|other| other == node);
+            }
+            home.volumes.push(claim.key);
+            *homes = vec![home];
+        } else if unnamed_data::directory_of(&claim.key).is_some() && !is_bound {
+            homes.splice(..0, Self::preferring([node]));
+        } else if homes.is_empty() && task.slot_facts.last_node.as_ref() == Some(node) {
+            homes.extend(Self::preferring([node]));
+        }
     }
 
     /// Keeps an added replica off the files of the original one, and if possible off their outdated copies.
@@ -116,9 +147,7 @@ impl VolumeHome {
 
     fn search(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
         let claims = local_volumes::claims(tables, task);
-        // At this point, a sole writer with data has the consent to leave it.
-        let leaves = !expected_copies(tables, users, task).is_empty();
-        let last_node = task.slot_facts.last_node.as_ref().filter(|_| !leaves);
+        let last_node = task.slot_facts.last_node.as_ref();
         // The volumes that a task writes decide before those that it reads.
         for affinity in [Affinity::Required, Affinity::Preferred] {
             for is_written in [true, false] {
@@ -131,7 +160,7 @@ impl VolumeHome {
                     true => Vec::from_iter(search.for_writer()),
                     false => search.for_reader(),
                 };
-                if homes.is_empty() && !leaves {
+                if homes.is_empty() {
                     homes.extend(search.successor_of_outdated());
                 }
                 let Some(last) = homes.last_mut() else { continue };
@@ -163,7 +192,8 @@ impl VolumeHome {
 
     /// True if one of these nodes has a copy from which the task is not released.
     fn holds(&self, tables: &Tables, task: &Task) -> bool {
-        local_volumes::awaited_by(tables, task).iter().any(|name| {
+        let awaited = local_volumes::awaited_by(tables, task);
+        awaited.iter().filter(|name| !unnamed_data::is_key(name)).any(|name| {
             self.nodes(tables).any(|node| {
                 (node.may_have_volume(name) || node.has_shared_volume(name))
                     && !is_released(tables, name, node, task)
@@ -280,7 +310,7 @@ impl VolumeHome {
                 short_list(own.iter().map(|(host, why)| format!("{host}: {why}")))
             }
         };
-        format!("no suitable node (local volume {} is on {places})", short_list(&self.volumes))
+        format!("no suitable node (local {} is on {places})", unnamed_data::titles(&self.volumes))
     }
 }
 

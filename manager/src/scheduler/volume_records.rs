@@ -10,10 +10,11 @@ use swarmnet_model::cluster::volumes::{
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes;
-use swarmnet_model::rules::volume_consent::{self, expected_copies, is_released};
+use swarmnet_model::rules::unnamed_data::{self, title};
+use swarmnet_model::rules::volume_consent;
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{
-    MovePhase, Node, NodeId, NodeReason, Tables, Task, Timestamp, VolumeMove, VolumeRecords,
+    MovePhase, Node, NodeReason, Tables, Task, Timestamp, VolumeMove, VolumeRecords,
 };
 
 use crate::plan::Plan;
@@ -27,21 +28,21 @@ pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<S
         let work = if moved.is_lock() { "exported or imported" } else { "moved" };
         return Some(format!("local volume {} is being {work}", short_list(&moved.volumes)));
     }
-    if let Some((name, hold)) = volume_consent::hold(tables, task) {
-        return Some(match hold {
-            Hold::NodeReplaced { hostname } => {
-                format!("local volume {name} was on {hostname}, which has joined again without it")
+    if let Some((name, hold)) = volume_consent::holds(tables, task).first() {
+        let (hostname, event) = match hold {
+            Hold::NodeRemoved { hostname } => (hostname, "which has been removed"),
+            Hold::NodeReplaced { hostname } => (hostname, "which has joined again without it"),
+            Hold::Restored { hostname } => {
+                (hostname, "but may have moved since the restored backup")
             }
-            Hold::Restored { hostname } => format!(
-                "local volume {name} was on {hostname}, but may have moved since the restored backup"
-            ),
-        });
+        };
+        return Some(format!("local {} was on {hostname}, {event}", title(name)));
     }
     if !is_restoring {
         return None;
     }
     let name = local_volumes::awaited_by(tables, task).into_iter().next()?;
-    Some(format!("local volume {name} may be on a node that has not reported to the leader yet"))
+    Some(format!("local {} may be on a node that has not reported to the leader yet", title(&name)))
 }
 
 /// True while a node may yet report that a volume has moved since a backup or a snapshot. A new leader cannot tell
@@ -62,8 +63,8 @@ pub(crate) fn is_move_idle(tables: &Tables, moved: &VolumeMove) -> bool {
     })
 }
 
-/// Ends expired moves, confirms stops, removes the records that no longer hold, and notes the data that the
-/// assignments of the plan leave behind.
+/// Ends expired moves, confirms stops, removes the records that no longer hold, and notes the outdated copies that the
+/// assignments of the plan use again.
 pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan: &mut Plan) {
     let mut records = tables.volume_records().clone();
     // After the clock was set back, the lease counts from now.
@@ -88,18 +89,19 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
         records.lost.iter().find_map(|lost| Some((lost.clone(), rejoined(tables, users, lost)?)))
     {
         records.lost.retain(|other| *other != lost);
+        records.held.remove(&lost.volume);
         changes = record_home(tables, &[lost.volume].into(), &node.id, tables.logical_time(now));
     }
+    update_holds(tables, users, &mut records);
     for mark in std::mem::take(&mut records.suspended) {
         resume_mark(tables, users, mark, &mut records, now);
     }
     for change in &plan.changes {
         if let Change::AssignTask { id, node_id, .. } = change {
-            note_left_copies(tables, users, &tables.tasks[id], node_id, &mut records);
             keep_reused_copies(tables, &tables.tasks[id], &tables.nodes[node_id], &mut records);
         }
     }
-    // The records come before the assignments, so that no task starts without its fault.
+    // The records come before the assignments, so that no task writes a copy that a prune may remove.
     changes.extend(Change::put_volume_records(tables, records));
     plan.changes.splice(..0, changes);
 }
@@ -140,10 +142,11 @@ fn is_still_given(tables: &Tables, consent: &Consent) -> bool {
     let is_yet_to_start = |task: &Task| {
         !task.desired_state.is_terminal()
             && !task.has_run()
-            && local_volumes::of_task(task).any(|(name, _)| name == consent.volume)
+            && (local_volumes::of_task(task).any(|(name, _)| name == consent.volume)
+                || unnamed_data::keys(task).any(|key| key == consent.volume))
     };
-    !service.spec.task.placement.selector().may_match(node)
-        || consent.is_loss_accepted && tables.tasks.of(&service.id).any(is_yet_to_start)
+    let is_excluded = !service.spec.task.placement.selector().may_match(node);
+    consent.is_loss_accepted && (is_excluded || tables.tasks.of(&service.id).any(is_yet_to_start))
 }
 
 /// False once the copy or its successor is gone, or the user has sent a writer to the copy.
@@ -159,11 +162,41 @@ fn rejoined<'t>(tables: &'t Tables, users: &VolumeUsers, lost: &LostVolume) -> O
     let is_elsewhere =
         users.last_use(volume).is_some_and(|last| tables.nodes.contains_key(last.node));
     // On a host that has joined without the volume, new files may be half of a copy.
-    let is_held = tables.volume_records().held.contains_key(volume);
+    let hold = tables.volume_records().held.get(volume);
+    let is_held = hold.is_some_and(|hold| !matches!(hold, Hold::NodeRemoved { .. }));
     if is_elsewhere || is_held || users.created_on(volume).is_some() {
         return None;
     }
     host_with_data(tables, hostname, volume)
+}
+
+/// Follows the removed hosts that join again: their unnamed data is current once more, and a volume that they lack
+/// stays held, whatever appears there later. A hold also ends if a label has let the writer start elsewhere.
+fn update_holds(tables: &Tables, users: &VolumeUsers, records: &mut VolumeRecords) {
+    for (name, hold) in &tables.volume_records().held {
+        let Hold::NodeRemoved { hostname } = hold else { continue };
+        let hosts = tables.nodes.values().filter(|node| node.hostname() == hostname);
+        let hosts: Vec<_> = hosts.filter(|node| node.has_engine()).collect();
+        if hosts.iter().any(|node| node.unnamed_data(name).is_some()) {
+            records.accept(name);
+        } else if has_moved_on(tables, users, name) {
+            records.held.remove(name);
+        } else if !hosts.is_empty() && hosts.iter().all(|node| !node.has_data_in(name)) {
+            records.held.insert(name.clone(), Hold::NodeReplaced { hostname: hostname.clone() });
+        }
+    }
+}
+
+/// True if a task that a hold would keep from starting runs on one of the remaining nodes.
+fn has_moved_on(tables: &Tables, users: &VolumeUsers, name: &str) -> bool {
+    let holders = tables.nodes.values().filter(|node| node.unnamed_data(name).is_some());
+    let mut tasks =
+        users.writers_of(name).chain(holders.flat_map(|node| tables.tasks.on(&node.id)));
+    tasks.any(|task| {
+        task.is_running()
+            && tables.node_of(task).is_some()
+            && volume_consent::holds(tables, task).iter().any(|(held, _)| *held == name)
+    })
 }
 
 fn host_with_data<'t>(tables: &'t Tables, hostname: &str, volume: &str) -> Option<&'t Node> {
@@ -196,28 +229,6 @@ fn resume_mark(
             records.outdate(volume, [&old.id, &new.id], tables.logical_time(now))
         }
         _ => records.suspended.push(mark),
-    }
-}
-
-/// Notes the current copies that a sole writer will not find on its node. While a volume is in doubt, its
-/// fault keeps naming the original data.
-fn note_left_copies(
-    tables: &Tables,
-    users: &VolumeUsers,
-    task: &Task,
-    node: &NodeId,
-    records: &mut VolumeRecords,
-) {
-    for (name, home) in expected_copies(tables, users, task) {
-        if home.id == *node || is_released(tables, &name, home, task) {
-            continue;
-        }
-        if records.left.iter().any(|copy| copy.volume == name && copy.is_from_restore) {
-            // The doubt must outlast a task that goes to the doubted copy.
-            records.doubt(&name, &home.id);
-        } else if !records.is_in_doubt(&name) {
-            records.leave(&name, &home.id);
-        }
     }
 }
 

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use rand::RngExt;
+use swarmnet_model::rules::unnamed_data;
 use swarmnet_model::{
     NodeDescription, NodeId, NodeVolumes, Task, TaskId, TaskState, TaskStatus, Timestamp,
+    UnnamedData,
 };
 
 use super::Simulation;
@@ -51,6 +53,7 @@ impl Agent {
         let bare = NodeDescription {
             hostname: known.hostname.clone(),
             level: known.level,
+            volumes: self.volumes.clone(),
             ..NodeDescription::default()
         };
         let without_engine = bare.with_engine_facts_of(known);
@@ -90,6 +93,13 @@ impl Agent {
             if let Some(state) = step(task, now) {
                 task.status = TaskStatus::new(now, state, state.as_str());
                 match volume_of(task) {
+                    Some(key) if unnamed_data::is_key(&key) => {
+                        let data =
+                            UnnamedData { written_at: task.logical_time(), is_database: true };
+                        self.volumes
+                            .unnamed
+                            .extend((state == TaskState::Starting).then_some((key, data)));
+                    }
                     Some(name)
                         if state == TaskState::Ready && self.volumes.local.insert(name.clone()) =>
                     {

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::{IdSource, Node, Service, Tables, Task, TaskId, TaskState};
+use swarmnet_model::cluster::volumes::Consent;
+use swarmnet_model::{IdSource, Node, Service, Tables, Task, TaskId, TaskState, VolumeRecords};
 
+use super::volumes::volume_of;
 use crate::store::{Change, Transaction};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,10 +37,16 @@ pub(super) enum Bug {
     ExcludesANodeWithoutEngine,
     /// The scheduler takes every copy of a volume for the one that was written last.
     ForgetsTheLastWriter,
+    /// The scheduler knows only named volumes.
+    ForgetsUnnamedData,
+    /// The removal of a node gives up its data.
+    TakesARemovalForConsent,
+    /// A constraint that excludes a node gives up its data.
+    TakesAConstraintForConsent,
 }
 
 impl Bug {
-    pub(super) const ALL: [Self; 14] = [
+    pub(super) const ALL: [Self; 17] = [
         Self::TakesLateReports,
         Self::PlacesATaskTwice,
         Self::ForgetsStoppingTasks,
@@ -53,6 +61,9 @@ impl Bug {
         Self::LosesAField,
         Self::ExcludesANodeWithoutEngine,
         Self::ForgetsTheLastWriter,
+        Self::ForgetsUnnamedData,
+        Self::TakesARemovalForConsent,
+        Self::TakesAConstraintForConsent,
     ];
 }
 
@@ -91,6 +102,17 @@ pub(super) fn known(bug: Option<Bug>, planner: &str, tables: &Tables) -> Tables 
                     .insert(node.id.clone(), Arc::new(Node { volume_uses, ..Node::clone(node) }));
             }
         }
+        (Some(Bug::ForgetsUnnamedData), "scheduler") => {
+            for node in tables.nodes.values() {
+                let mut node = Node::clone(node);
+                node.description.iter_mut().for_each(|known| known.volumes.unnamed.clear());
+                known.nodes.insert(node.id.clone(), Arc::new(node));
+            }
+        }
+        (Some(Bug::TakesARemovalForConsent), "scheduler") => records(&mut known).held.clear(),
+        (Some(Bug::TakesAConstraintForConsent), "scheduler") => {
+            records(&mut known).consents = consents_of_constraints(tables);
+        }
         (Some(Bug::ForgetsNewTasks), "orchestrator") => {
             without(&mut known, |task| task.status.state < TaskState::Assigned);
         }
@@ -105,6 +127,26 @@ pub(super) fn known(bug: Option<Bug>, planner: &str, tables: &Tables) -> Tables 
         _ => {}
     }
     known
+}
+
+fn records(tables: &mut Tables) -> &mut VolumeRecords {
+    &mut Arc::make_mut(tables.cluster.as_mut().expect("the simulation has one")).volumes
+}
+
+fn consents_of_constraints(tables: &Tables) -> Vec<Consent> {
+    let mut consents = Vec::new();
+    for task in tables.tasks.values() {
+        let Some(volume) = volume_of(task) else { continue };
+        let excluded =
+            tables.nodes.values().filter(|node| !task.spec.placement.selector().may_match(node));
+        consents.extend(excluded.map(|node| Consent {
+            volume: volume.clone(),
+            node: node.id.clone(),
+            service: task.service_id.clone(),
+            is_loss_accepted: true,
+        }));
+    }
+    consents
 }
 
 fn without(tables: &mut Tables, hidden: impl Fn(&Task) -> bool) {

@@ -88,6 +88,17 @@ pub(super) fn reached(tables: &Tables) -> Result<(), String> {
             ServiceMode::Global => nodes,
             ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => 0,
         };
+        // A task that a new constraint excludes keeps running, and stalls the update while its successor waits.
+        let is_stalled = |task: &Task| {
+            task.is_running()
+                && tables
+                    .tasks
+                    .of(&service.id)
+                    .any(|next| next.slot == task.slot && next.waits_for_volume())
+        };
+        if tables.tasks.of(&service.id).any(is_stalled) {
+            continue;
+        }
         let running = tables.tasks.values().filter(|task| is_current(service, task)).count();
         if running != requested {
             let name = &service.spec.name;

@@ -1,23 +1,32 @@
-//! Simulated users: create, update and remove services, drain nodes, and leave old copies of volumes.
+//! Simulated users: create, update and remove services, drain and remove nodes, and leave old copies of volumes.
 
 use rand::RngExt;
-use swarmnet_model::{Availability, Node, NodeId, ServiceId};
+use swarmnet_model::rules::unnamed_data::is_key;
+use swarmnet_model::{Availability, Call, Node, NodeId, ServiceId};
 
 use super::Simulation;
+use crate::control::changes_of;
 use crate::store::Change;
 use crate::world::service;
 
 const NAMES: [&str; 4] = ["api", "db", "web", "www"];
 const MODES: [&str; 5] = ["replicas=1", "replicas=2", "replicas=3", "replicas=5", "global"];
 const IMAGES: [&str; 3] = ["image=one", "image=two", "image=three"];
-/// Sole writers of volumes, as (name, replicas, volume).
-const DATABASES: [(&str, &str, &str); 2] =
-    [("sql", "replicas=1", "volume=rows"), ("shard", "replicas=2", "volume=shard-{{.Task.Slot}}")];
+/// Sole writers, as (name, replicas, mount). The last has an anonymous volume.
+const DATABASES: [(&str, &str, &str); 4] = [
+    ("sql", "replicas=1", "volume=rows"),
+    ("shard", "replicas=2", "volume=shard-{{.Task.Slot}}"),
+    ("bound", "replicas=1", "directory=/srv/db"),
+    ("plain", "replicas=1", "volume="),
+];
+/// Node that users may remove, and that they may exclude by a constraint.
+const SPARE_NODE: &str = "n1";
 
 impl Simulation {
-    /// Lets the first database write before the faults begin.
+    /// Lets a database write before the faults begin.
     pub(super) fn start_databases(&mut self) -> Result<(), String> {
-        self.change_database(0)?;
+        let index = self.rng.random_range(0..DATABASES.len());
+        self.change_database(index)?;
         while self.volumes.written().next().is_none() && self.counts.seconds < 20 {
             self.lead_all()?;
             for id in self.agents.keys().cloned().collect::<Vec<_>>() {
@@ -33,13 +42,19 @@ impl Simulation {
         if self.rng.random_bool(0.3) {
             let node = self.any_node();
             let agent = self.agents.get_mut(&node).expect("every node has one");
-            agent.volumes.local.extend(self.volumes.written().cloned());
+            agent
+                .volumes
+                .local
+                .extend(self.volumes.written().filter(|name| !is_key(name)).cloned());
         }
         let ((name, replicas, volume), image) = (DATABASES[index], self.image());
-        let changes = match (self.service_id(name), self.rng.random_range(0..5)) {
+        let changes = match (self.service_id(name), self.rng.random_range(0..6)) {
             (None, _) => self.creation(name, &[replicas, volume, "arch=amd64", "restart-delay=1"]),
             (Some(id), 0) => vec![Change::MarkServiceRemoved { id }],
             (Some(id), 1) => self.world().updated(id.as_str(), &["replicas=0"]),
+            (Some(id), 2) => self
+                .world()
+                .updated(id.as_str(), &[&format!("constraint=node.hostname!={SPARE_NODE}")]),
             (Some(id), _) => self.world().updated(id.as_str(), &[replicas, image]),
         };
         self.write(changes).map(drop)
@@ -58,7 +73,26 @@ impl Simulation {
         vec![Change::CreateService(Box::new(new))]
     }
 
+    /// Removes a node by force, with its agent.
+    fn remove_node(&mut self) -> Result<(), String> {
+        // The leader records a writer in less time than a user needs.
+        self.lead_all()?;
+        let id = NodeId::from_text(SPARE_NODE);
+        self.agents.remove(&id);
+        self.lost.extend(self.tables.tasks.on(&id).map(|task| task.id.clone()));
+        let changes = changes_of(
+            &self.tables,
+            &Call::RemoveNode { id, force: true },
+            self.leader_time(),
+            &mut || 1,
+        );
+        self.write(changes.unwrap_or_default()).map(drop)
+    }
+
     pub(super) fn user(&mut self) -> Result<(), String> {
+        if self.rng.random_bool(0.01) {
+            return self.remove_node();
+        }
         let index = self.rng.random_range(0..NAMES.len() + DATABASES.len());
         let Some(name) = NAMES.get(index) else { return self.change_database(index - NAMES.len()) };
         let changes = match (self.service_id(name), self.rng.random_range(0..10)) {

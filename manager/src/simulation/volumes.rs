@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::{Availability, NodeId, Tables, Task, TaskId, Timestamp, rules::local_volumes};
+use swarmnet_model::rules::{local_volumes, unnamed_data};
+use swarmnet_model::{Availability, NodeId, Tables, Task, TaskId, Timestamp};
 
 use crate::health;
 use crate::store::Change;
@@ -16,8 +17,11 @@ pub(super) struct VolumeLaw {
     bound: BTreeSet<TaskId>,
 }
 
+/// Returns the name or the key of a database's only mount.
 pub(super) fn volume_of(task: &Task) -> Option<String> {
-    local_volumes::of_task(task).next().map(|(name, _)| name)
+    task.spec.container.mounts.first()?;
+    let named = local_volumes::of_task(task).next().map(|(name, _)| name);
+    named.or_else(|| unnamed_data::keys(task).next())
 }
 
 impl VolumeLaw {
@@ -48,18 +52,25 @@ impl VolumeLaw {
         Ok(())
     }
 
-    /// Checks that tasks wait only for drained nodes, and that the status names each wait and each split volume.
+    /// Checks that tasks wait only for nodes that cannot take them, and that the status names each wait and each split volume.
     pub(super) fn at_rest(&self, tables: &Tables, now: Timestamp) -> Result<(), String> {
         let status = health::service_lines(tables, now);
         for task in tables.tasks.values().filter(|task| task.is_live()) {
             let Some(nodes) = volume_of(task).and_then(|name| self.written.get(&name)) else {
                 continue;
             };
-            let is_drained = |id| tables.nodes[id].spec.availability == Availability::Drain;
-            if task.waits_for_volume() && !nodes.iter().any(is_drained) {
+            let refuses = |id| {
+                tables.nodes.get(id).is_none_or(|node| {
+                    node.spec.availability == Availability::Drain
+                        || !task.spec.placement.selector().may_match(node)
+                })
+            };
+            if task.waits_for_volume() && !nodes.iter().any(refuses) {
                 return Err(format!("{} waits without need: {status}", task.name()));
             }
-            if (task.waits_for_volume() || nodes.len() > 1)
+            let is_named = local_volumes::of_task(task).next().is_some();
+            let copies = nodes.iter().filter(|id| tables.nodes.contains_key(*id)).count();
+            if (task.waits_for_volume() || is_named && copies > 1)
                 && !status.contains(&format!("task {} ", task.name()))
             {
                 return Err(format!("the status does not name {}", task.name()));

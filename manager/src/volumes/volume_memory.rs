@@ -5,8 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::cluster::volumes::{Hold, LeftCopy, LostVolume, SuspendedMark};
+use swarmnet_model::cluster::volumes::{Consent, Hold, LeftCopy, LostVolume, SuspendedMark};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, VOLUME_RECORDS_MAX};
+use swarmnet_model::rules::local_volumes::Affinity;
+use swarmnet_model::rules::unnamed_data::{self, newest_copy};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::task::container::Mount;
 use swarmnet_model::{
@@ -123,15 +125,22 @@ pub(crate) fn note_removal(
 ) {
     let heir_with = |volume: &str| heir.filter(|heir| has_kept(node, heir, volume));
     let has_data = |volume: &&String| !local_volumes::was_left_empty(tables, node, volume);
-    for volume in node.volume_uses.keys() {
-        if heir.is_none() {
-            // The operator has removed the node, and so gives up its data.
-            records.held.remove(volume);
-        } else if heir_with(volume).is_none() && has_data(&volume) {
-            records.held.insert(
-                volume.clone(),
-                Hold::NodeReplaced { hostname: node.hostname().to_owned() },
-            );
+    let hostname = node.hostname().to_owned();
+    let hold = match heir {
+        Some(_) => Hold::NodeReplaced { hostname },
+        None => Hold::NodeRemoved { hostname },
+    };
+    let named =
+        node.volume_uses.keys().filter(|volume| heir_with(volume).is_none()).filter(has_data);
+    let unnamed = required_unnamed_data(tables, node);
+    let unnamed = Vec::from_iter(
+        unnamed.filter(|key| heir.is_none_or(|heir| heir.unnamed_data(key).is_none())),
+    );
+    for name in named.chain(unnamed.iter().copied()) {
+        // The operator has released the tasks that wait, and one of them may have started by now.
+        let is_given_up = |consent: &Consent| consent.volume == *name && consent.node == node.id;
+        if !records.consents.iter().any(is_given_up) {
+            records.held.insert(name.clone(), hold.clone());
         }
     }
     let left: Vec<_> = records.left.extract_if(.., |copy| copy.node == node.id).collect();
@@ -141,8 +150,8 @@ pub(crate) fn note_removal(
         }
     }
     let written = node.volume_uses.keys().chain(left.iter().map(|copy| &copy.volume));
-    for volume in written.filter(has_data) {
-        match heir_with(volume) {
+    for volume in written.filter(has_data).chain(unnamed) {
+        match heir_with(volume).filter(|_| !unnamed_data::is_key(volume)) {
             Some(_) => {}
             // An earlier loss names the host with the original data.
             None if records.loss_of(volume).is_some() => {}
@@ -151,7 +160,9 @@ pub(crate) fn note_removal(
                 .push(LostVolume { volume: volume.clone(), hostname: node.hostname().to_owned() }),
         }
     }
-    records.lost.drain(..records.lost.len().saturating_sub(VOLUME_RECORDS_MAX));
+    for oldest in records.lost.drain(..records.lost.len().saturating_sub(VOLUME_RECORDS_MAX)) {
+        records.held.remove(&oldest.volume);
+    }
 
     // Without a mark, even for one pass of the scheduler, a waiting task would start on the outdated copy.
     for copy in &mut records.outdated {
@@ -178,6 +189,21 @@ pub(crate) fn note_removal(
         }
     }
     records.suspended.drain(..records.suspended.len().saturating_sub(VOLUME_RECORDS_MAX));
+}
+
+/// Returns the keys of the current copies on a node for which a task waits, or would wait if its service had one.
+fn required_unnamed_data<'n>(tables: &Tables, node: &'n Node) -> impl Iterator<Item = &'n String> {
+    node.unnamed_keys().filter(move |key| {
+        let current = newest_copy(tables.nodes.values().map(AsRef::as_ref), key);
+        let is_awaited = |task: &Task| {
+            unnamed_data::keys(task).any(|own| own == **key)
+                && unnamed_data::affinity(tables, task, key, false) == Affinity::Required
+        };
+        current.is_some_and(|copy| {
+            copy.node.id == node.id
+                && (copy.data.is_database || tables.tasks.on(&node.id).any(is_awaited))
+        })
+    })
 }
 
 /// False if the new node of a host lacks a volume, or has only created it again without the files.

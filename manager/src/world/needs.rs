@@ -98,6 +98,16 @@ pub(super) fn service_word(spec: &mut TaskSpec, key: &str, value: &str) -> bool 
         }
         "read-only" => spec.container.mounts.push(Mount { read_only: true, ..volume(value, None) }),
         "volume" => spec.container.mounts.push(volume(value, None)),
+        "directory" => {
+            let kind = MountKind::Bind {
+                propagation: None,
+                non_recursive: false,
+                create_mountpoint: false,
+                read_only_non_recursive: false,
+                read_only_force_recursive: false,
+            };
+            spec.container.mounts.push(Mount { kind, source: value.to_owned(), ..mount("/files") });
+        }
         _ => {
             let Some(kind) = key.strip_prefix("reserve-") else { return false };
             spec.resources.reserve_generic.extend(generic(kind, value));

@@ -1,7 +1,9 @@
 //! Events of scenarios about the records of volumes: steps of a move, removed nodes, a restore.
 
 use swarmnet_model::rules::volume_warnings;
-use swarmnet_model::{Call, MoveId, NodeId, NodeReason, NodeState, NodeStatus, VolumeCall};
+use swarmnet_model::{
+    Call, MoveId, NodeId, NodeReason, NodeState, NodeStatus, UnnamedData, VolumeCall,
+};
 use swarmnet_proto::v1::VolumeWriter;
 
 use super::World;
@@ -29,6 +31,7 @@ impl World {
                 Call::Volume(VolumeCall::Choose { volume: volume.into(), node: node(id) })
             }
             ["lose", id] => Call::RemoveNode { id: node(id), force: true },
+            ["tidy", id] => Call::RemoveNode { id: node(id), force: false },
             _ => return self.volume_fact(words),
         };
         let before = self.tables.clone();
@@ -48,6 +51,13 @@ impl World {
                 let id = NodeId::from_text(id);
                 let mut description = self.tables.nodes[&id].description.clone().unwrap();
                 description.volumes.local.insert(volume.into());
+                vec![Change::DescribeNode { id, description: Box::new(description) }]
+            }
+            [content @ ("database" | "files"), key, id] => {
+                let id = NodeId::from_text(id);
+                let mut description = self.tables.nodes[&id].description.clone().unwrap();
+                let data = UnnamedData { written_at: self.now, is_database: content == "database" };
+                description.volumes.unnamed.insert(key.into(), data);
                 vec![Change::DescribeNode { id, description: Box::new(description) }]
             }
             ["restore"] => {

@@ -18,14 +18,12 @@ use crate::labels::SwarmOptions;
 use crate::network::Network;
 use crate::network::encryption::EncryptionScope;
 use crate::network::node_network::NodeNetwork;
-use crate::node::{Node, NodeState};
+use crate::node::Node;
 use crate::object_version::Version;
-use crate::rules::shared_writers::is_held;
 use crate::secrets::file_object::{FileObject, FileObjectKind};
 use crate::secrets::file_objects::FileObjects;
 use crate::service::Service;
 use crate::task::Task;
-use crate::task::state::TaskState;
 
 /// Objects of the cluster at the same moment.
 ///
@@ -90,23 +88,6 @@ impl Tables {
             Some(newest) if newest > now => Timestamp(newest.0.saturating_add(1)),
             Some(_) | None => now,
         }
-    }
-
-    /// True if the task's node cannot carry out orders, because the node is down or was removed. A single writer on
-    /// shared storage is not lost while other nodes reach its node.
-    pub fn is_lost(&self, task: &Task) -> bool {
-        let node = task.node_id.as_ref().map(|id| self.nodes.get(id));
-        node.is_some_and(|node| node.is_none_or(|node| node.status.state == NodeState::Down))
-            && !is_held(self, task)
-    }
-
-    /// True if the task does the work of its slot. A task on a lost node does not, if another node
-    /// can take over the slot.
-    pub fn serves(&self, task: &Task) -> bool {
-        let is_per_node = task.slot == 0;
-        task.is_live()
-            && task.status.state == TaskState::Running
-            && (is_per_node || !self.is_lost(task))
     }
 
     /// Returns the services that are not being removed.

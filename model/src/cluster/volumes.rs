@@ -30,8 +30,8 @@ pub struct VolumeRecords {
     pub suspended: Vec<SuspendedMark>,
     #[serde(default, skip_serializing)]
     pub consents: Vec<Consent>,
-    /// Volumes whose sole writers wait for a decision of the operator. Only a restore and the replacement of a node
-    /// add entries, at most one for each volume that the nodes have used.
+    /// Volumes whose sole writers wait for a decision of the operator. Only a restore and the removal of a node add
+    /// entries, at most one for each volume that the nodes have used. Unnamed data is listed under its key.
     #[serde(default, skip_serializing)]
     pub held: BTreeMap<String, Hold>,
     /// The oldest first.
@@ -53,20 +53,22 @@ pub struct OriginalReplica {
     pub volumes: BTreeSet<String>,
 }
 
-/// Decision of the operator that a service may start without the copy on a node. It lasts while the service's
-/// constraints exclude that node, or until the tasks that `volume accept` has released have started.
+/// Decision of `volume accept` that a service may start without the copy on a node. It lasts while the service's
+/// constraints exclude that node, or until the released tasks have started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consent {
     pub volume: String,
     pub node: NodeId,
     pub service: ServiceId,
-    /// True after `volume accept`. After a new constraint, the status reports the start as a fault.
+    /// False only in stored records that a constraint has caused, which release no task.
     pub is_loss_accepted: bool,
 }
 
 /// Reason why the swarm does not know a current copy, although the operator has not given up the data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Hold {
+    /// The operator has removed the node. The hold ends if the host joins again with the data.
+    NodeRemoved { hostname: String },
     /// The host has joined as a new node, without the volume.
     NodeReplaced { hostname: String },
     /// After a restore, the node has no task with the volume, which may therefore have moved since the backup.
@@ -186,7 +188,7 @@ pub enum VolumeCall {
         volume: String,
         text: String,
     },
-    /// Ends the fault about a volume that is lost or left behind, or the wait for it.
+    /// Ends the fault about a volume that is lost or left behind, or the wait for it. A service stands for its data.
     AcceptLoss {
         volume: String,
     },
@@ -199,15 +201,6 @@ impl VolumeMove {
 }
 
 impl VolumeRecords {
-    /// Notes a copy that is left behind.
-    pub fn leave(&mut self, volume: &str, node: &NodeId) {
-        self.note_left(LeftCopy {
-            volume: volume.to_owned(),
-            node: node.clone(),
-            is_from_restore: false,
-        });
-    }
-
     /// Notes a copy whose relation to the current copy the restored records do not tell.
     pub fn doubt(&mut self, volume: &str, node: &NodeId) {
         self.note_left(LeftCopy {
@@ -245,7 +238,9 @@ impl VolumeRecords {
 
     pub fn consent(&self, volume: &str, node: &NodeId, service: &ServiceId) -> Option<&Consent> {
         self.consents.iter().find(|consent| {
-            consent.volume == volume && consent.node == *node && consent.service == *service
+            consent.is_loss_accepted
+                && (consent.volume.as_str(), &consent.node, &consent.service)
+                    == (volume, node, service)
         })
     }
 

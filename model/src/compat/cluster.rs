@@ -4,6 +4,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::labels::{put_json, read_json, take_extensions};
 use crate::cluster::Cluster;
+use crate::cluster::volumes::Hold;
 
 /// Name of the extension with the records about volumes, as JSON.
 const VOLUMES: &str = "volumes";
@@ -12,6 +13,8 @@ const LEFT_VOLUMES: &str = "left-volumes";
 const SUSPENDED_MARKS: &str = "suspended-volume-marks";
 const CONSENTS: &str = "volume-consents";
 const HELD_VOLUMES: &str = "held-volumes";
+/// Names in [`HELD_VOLUMES`] whose node was removed. The previous release holds them as volumes of a replaced node.
+const HELD_AFTER_REMOVAL: &str = "held-after-removal";
 const FORMER_HOMES: &str = "former-volume-homes";
 const ORIGINAL_REPLICAS: &str = "original-replicas";
 const VOLUME_EVENTS: &str = "volume-events";
@@ -24,7 +27,15 @@ impl Serialize for Cluster {
         put_json(&mut stored.extensions, LEFT_VOLUMES, &self.volumes.left)?;
         put_json(&mut stored.extensions, SUSPENDED_MARKS, &self.volumes.suspended)?;
         put_json(&mut stored.extensions, CONSENTS, &self.volumes.consents)?;
-        put_json(&mut stored.extensions, HELD_VOLUMES, &self.volumes.held)?;
+        let mut after_removal = Vec::new();
+        for (name, hold) in &mut stored.volumes.held {
+            if let Hold::NodeRemoved { hostname } = hold {
+                *hold = Hold::NodeReplaced { hostname: hostname.clone() };
+                after_removal.push(name.clone());
+            }
+        }
+        put_json(&mut stored.extensions, HELD_VOLUMES, &stored.volumes.held)?;
+        put_json(&mut stored.extensions, HELD_AFTER_REMOVAL, &after_removal)?;
         put_json(&mut stored.extensions, FORMER_HOMES, &self.volumes.former_homes)?;
         put_json(&mut stored.extensions, ORIGINAL_REPLICAS, &self.volumes.original_replicas)?;
         put_json(&mut stored.extensions, VOLUME_EVENTS, &self.volumes.events)?;
@@ -42,6 +53,15 @@ impl<'de> Deserialize<'de> for Cluster {
         read_json(&mut cluster.extensions, SUSPENDED_MARKS, &mut cluster.volumes.suspended);
         read_json(&mut cluster.extensions, CONSENTS, &mut cluster.volumes.consents);
         read_json(&mut cluster.extensions, HELD_VOLUMES, &mut cluster.volumes.held);
+        let mut after_removal: Vec<String> = Vec::new();
+        read_json(&mut cluster.extensions, HELD_AFTER_REMOVAL, &mut after_removal);
+        for name in after_removal {
+            if let Some(hold) = cluster.volumes.held.get_mut(&name)
+                && let Hold::NodeReplaced { hostname } = hold
+            {
+                *hold = Hold::NodeRemoved { hostname: hostname.clone() };
+            }
+        }
         read_json(&mut cluster.extensions, FORMER_HOMES, &mut cluster.volumes.former_homes);
         read_json(
             &mut cluster.extensions,
@@ -75,6 +95,7 @@ mod tests {
                 "held-volumes",
                 r#"{"a":{"Restored":{"hostname":"h"}},"b":{"NodeReplaced":{"hostname":"h"}}}"#,
             ),
+            ("held-after-removal", r#"["b"]"#),
             ("former-volume-homes", r#"[{"volume":"a","hostname":"h","has_unique_data":true}]"#),
             ("original-replicas", r#"{"db":{"slot":1,"volumes":["a"]}}"#),
             ("pushed-tags", r#"{"a:1":{"contents":{"amd64":"c"},"pushed_at":1}}"#),

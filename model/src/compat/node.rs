@@ -25,6 +25,7 @@ const EGRESS_SOURCES: &str = "egress-sources";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
 const VOLUMES_EMPTY_AFTER_STOP: &str = "volumes-empty-after-stop";
+const UNNAMED_DATA: &str = "unnamed-data";
 const VOLUME_USES: &str = "volume-uses";
 const LOST_LABELS: &str = "lost-labels";
 
@@ -62,6 +63,7 @@ impl Serialize for NodeDescription {
             extensions.insert(HANDED_OVER.to_owned(), true.to_string());
         }
         put_json(extensions, EGRESS_SOURCES, &self.egress_sources)?;
+        put_json(extensions, UNNAMED_DATA, &self.volumes.unnamed)?;
         put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
         put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
         put_list(
@@ -103,6 +105,7 @@ impl<'de> Deserialize<'de> for NodeDescription {
         read(extensions, SHARED_VOLUMES, &mut volumes.shared, parse_names);
         read(extensions, EMPTY_VOLUMES, &mut volumes.empty, parse_names);
         read(extensions, VOLUMES_EMPTY_AFTER_STOP, &mut volumes.empty_after_stop, parse_names);
+        read_json(extensions, UNNAMED_DATA, &mut volumes.unnamed);
         read_json(extensions, EGRESS_SOURCES, egress_sources);
         Ok(description)
     }

@@ -241,7 +241,7 @@ impl NodeDescription {
             memory_bytes: known.memory_bytes,
             engine_labels: known.engine_labels.clone(),
             generic: known.generic.clone(),
-            volumes: known.volumes.clone(),
+            volumes: NodeVolumes { unnamed: self.volumes.unnamed, ..known.volumes.clone() },
             ..self
         }
     }

@@ -8,6 +8,26 @@ use crate::cluster::tables::Tables;
 use crate::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
 use crate::node::NodeState;
 use crate::task::Task;
+use crate::task::state::TaskState;
+
+impl Tables {
+    /// True if the task's node cannot carry out orders, because the node is down or was removed. A single writer on
+    /// shared storage is not lost while other nodes reach its node.
+    pub fn is_lost(&self, task: &Task) -> bool {
+        let node = task.node_id.as_ref().map(|id| self.nodes.get(id));
+        node.is_some_and(|node| node.is_none_or(|node| node.status.state == NodeState::Down))
+            && !is_held(self, task)
+    }
+
+    /// True if the task does the work of its slot. A task on a lost node does not, if another node
+    /// can take over the slot.
+    pub fn serves(&self, task: &Task) -> bool {
+        let is_per_node = task.slot == 0;
+        task.is_live()
+            && task.status.state == TaskState::Running
+            && (is_per_node || !self.is_lost(task))
+    }
+}
 
 /// Returns the time from which a task counts as lost with its node, unless the node's status changes before.
 pub fn lost_at(tables: &Tables, task: &Task) -> Option<Timestamp> {

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::service_volumes::unfinished_writers;
+use super::unnamed_data;
 use crate::cluster::tables::Tables;
 use crate::cluster::volumes::{MovePhase, VolumeMove};
 use crate::id::NodeId;
@@ -60,7 +61,8 @@ pub fn mounts(container: &ContainerSpec) -> impl Iterator<Item = &Mount> {
     local.filter(|mount| !is_transient(mount) && !mount.source.contains(PER_NODE))
 }
 
-fn is_plain_local(mount: &Mount) -> bool {
+/// True for a volume without a driver and without options.
+pub fn is_plain_local(mount: &Mount) -> bool {
     match &mount.kind {
         MountKind::Volume { driver, .. } => driver.as_ref().is_none_or(|driver| {
             matches!(&*driver.name, "" | "local") && driver.options.is_empty()
@@ -162,10 +164,11 @@ pub fn claims(tables: &Tables, task: &Task) -> Vec<Claim> {
     claims
 }
 
-/// Returns the volumes for which a task waits.
+/// Returns the volumes for which a task waits, followed by the keys of such unnamed data.
 pub fn awaited_by(tables: &Tables, task: &Task) -> Vec<String> {
     let claims = claims(tables, task).into_iter();
-    claims.filter(|claim| claim.affinity == Affinity::Required).map(|claim| claim.name).collect()
+    let named = claims.filter(|claim| claim.affinity == Affinity::Required).map(|claim| claim.name);
+    named.chain(unnamed_data::awaited_by(tables, task).into_iter().map(|claim| claim.key)).collect()
 }
 
 /// Returns the volumes to which a task is bound: it waits for them, and is their sole or original writer.

@@ -10,8 +10,9 @@ use crate::node::{Availability, Node, NodeState};
 use crate::rules::databases::data_folder;
 use crate::rules::fixed_address;
 use crate::rules::local_volumes::{Affinity, service_affinity};
+use crate::rules::unnamed_data;
 use crate::service::{ServiceMode, ServiceSpec};
-use crate::{Protocol, UpdateConfig, UpdateOrder};
+use crate::{Protocol, Task, UpdateConfig, UpdateOrder};
 
 /// Reason why an update stops old tasks first although the service wants new tasks started first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub enum StopsFirst {
     MaxReplicas { per_node: u64 },
     /// Two database processes in one folder destroy its data.
     Database { folder: String },
+    /// The successor gets an anonymous volume with a database, which two tasks never share.
+    AnonymousVolume,
 }
 
 impl fmt::Display for StopsFirst {
@@ -45,6 +48,7 @@ impl fmt::Display for StopsFirst {
             Self::Database { folder } => {
                 write!(f, "two tasks would destroy the database in {folder}")
             }
+            Self::AnonymousVolume => write!(f, "two tasks cannot share an anonymous volume"),
         }
     }
 }
@@ -66,7 +70,20 @@ pub fn stops_first(
     }
     let database =
         || Some(StopsFirst::Database { folder: data_folder(&spec.task.container)?.to_owned() });
-    lack_of_room(spec, tables).or_else(database)
+    let anonymous = || passes_on_volume(spec, tables).then_some(StopsFirst::AnonymousVolume);
+    lack_of_room(spec, tables).or_else(database).or_else(anonymous)
+}
+
+/// True if a node has reported an anonymous volume that an update passes on to the next task.
+fn passes_on_volume(spec: &ServiceSpec, tables: &Tables) -> bool {
+    let has_database = |task: &Task| {
+        let node = tables.node_of(task).filter(|_| task.is_live());
+        let data = node.and_then(|node| node.unnamed_data(&unnamed_data::anonymous_key(task)));
+        data.is_some_and(|data| data.is_database)
+    };
+    let mut services = tables.services.values().filter(|service| service.spec.name == spec.name);
+    spec.options().sticky_volumes != Some(false)
+        && services.any(|service| tables.tasks.of(&service.id).any(has_database))
 }
 
 fn lack_of_room(spec: &ServiceSpec, tables: &Tables) -> Option<StopsFirst> {

@@ -1,42 +1,79 @@
 //! Pure: a sole writer starts only on the node with its data, unless the operator has decided otherwise.
 //!
-//! The scheduler never infers such a decision from constraints or from the copies that exist. The request that
-//! expresses it writes it to the store:
+//! The scheduler never infers such a decision from constraints, from the removal of a node, or from the copies that
+//! exist. The request that expresses it writes it to the store:
 //!
 //! ```text
-//!   a new constraint, volume accept     a Consent to leave the node
-//!   a rollback of that constraint       the LeftCopy of the first decision, to which the writer returns
-//!   docker node rm                      a LostVolume without a Hold
+//!   volume accept                       a Consent to leave the node, or the end of a Hold
+//!   volume move, volume import          another current copy
 //!   docker volume rm                    the node's description, which no longer has the volume
 //!   swarmnet.volumes.sticky=false       the spec
 //! ```
 //!
-//! When the swarm loses track of the data by itself, it records a `Hold`, and the writer waits. Scaling is no such
-//! decision: the writer stays bound as the `OriginalReplica`. A volume without data needs no decision.
+//! When the swarm loses track of the data, it records a `Hold`, and the writer waits. Scaling is no decision either:
+//! the writer stays bound as the `OriginalReplica`. A volume without data needs no decision.
 
-use super::local_volumes::{self, is_bound};
+use super::local_volumes::{self, Affinity, is_bound};
 use super::service_volumes::ServiceVolumes;
+use super::unnamed_data;
 use super::volume_users::VolumeUsers;
 use crate::cluster::volumes::Hold;
 use crate::node::placement::Placement;
-use crate::{Constraint, Node, NodeState, Service, ServiceSpec, Tables, Task};
+use crate::{Node, NodeState, Service, ServiceSpec, Tables, Task};
 
-/// Returns a volume of the task that waits for a decision of the operator.
-pub fn hold<'t>(tables: &'t Tables, task: &Task) -> Option<(&'t String, &'t Hold)> {
+/// Returns the task's data that waits for a decision of the operator.
+pub fn holds<'t>(tables: &'t Tables, task: &Task) -> Vec<(&'t String, &'t Hold)> {
     let held = &tables.volume_records().held;
-    local_volumes::bound_to(tables, task).iter().find_map(|name| held.get_key_value(name))
+    if held.is_empty() {
+        return Vec::new();
+    }
+    // A hold is recorded only for unnamed data that was required.
+    let unnamed = unnamed_data::keys(task)
+        .filter(|key| unnamed_data::affinity(tables, task, key, true) == Affinity::Required);
+    let names = local_volumes::bound_to(tables, task).into_iter().chain(unnamed);
+    names.filter_map(|name| held.get_key_value(&name)).collect()
 }
 
-/// Returns the copies without which a task must not start.
+/// Returns the volumes and keys for which `volume accept` was given a name: that volume, or the data for which the
+/// tasks of that service wait.
+pub fn accepted_data(tables: &Tables, name: &str) -> Vec<String> {
+    let users = VolumeUsers::of(tables);
+    let mut of_service = Vec::new();
+    for task in tables.tasks.values().filter(|task| task.waits_for_volume()) {
+        let mut awaited = local_volumes::awaited_by(tables, task);
+        awaited.extend(holds(tables, task).into_iter().map(|(held, _)| held.clone()));
+        if awaited.iter().any(|volume| volume == name) {
+            return vec![name.to_owned()];
+        }
+        if task.service_name != name {
+            continue;
+        }
+        // If the named volumes have been moved or imported, only the rest is left behind.
+        let unnamed = unnamed_data::awaited_by(tables, task);
+        let is_apart = required_copies(tables, &users, task)
+            .iter()
+            .any(|(_, home)| unnamed.iter().all(|claim| claim.node.id != home.id));
+        if is_apart && awaited.iter().any(|volume| unnamed_data::is_key(volume)) {
+            awaited.retain(|volume| unnamed_data::is_key(volume));
+        }
+        of_service.append(&mut awaited);
+    }
+    of_service.sort();
+    of_service.dedup();
+    if of_service.is_empty() || tables.volume_records().is_in_doubt(name) {
+        return vec![name.to_owned()];
+    }
+    of_service
+}
+
+/// Returns the copies of named volumes without which a task must not start.
 pub fn required_copies<'u>(
     tables: &Tables,
     users: &'u VolumeUsers,
     task: &Task,
 ) -> Vec<(String, &'u Node)> {
     let mut copies = expected_copies(tables, users, task);
-    copies.retain(|(name, home)| {
-        !is_released(tables, name, home, task) && !may_leave(tables, name, home, task)
-    });
+    copies.retain(|(name, home)| !is_released(tables, name, home, task));
     copies
 }
 
@@ -50,8 +87,7 @@ pub fn is_released(tables: &Tables, name: &str, node: &Node, task: &Task) -> boo
 
 /// True if `volume accept` has allowed a task to start without a node's copy.
 pub fn is_loss_accepted(tables: &Tables, name: &str, node: &Node, task: &Task) -> bool {
-    let consent = tables.volume_records().consent(name, &node.id, &task.service_id);
-    consent.is_some_and(|consent| consent.is_loss_accepted)
+    tables.volume_records().consent(name, &node.id, &task.service_id).is_some()
 }
 
 /// Returns the copies with the data that a task's slot has had so far.
@@ -62,7 +98,16 @@ pub fn expected_copies<'u>(
 ) -> Vec<(String, &'u Node)> {
     let mut copies = Vec::new();
     for name in local_volumes::bound_to(tables, task) {
+        // A task follows the other writers of its volume if the operator has released them from its copy.
+        let is_given_up = |home: &&Node| {
+            tables.volume_records().consents.iter().any(|consent| {
+                consent.volume == name
+                    && consent.node == home.id
+                    && consent.service != task.service_id
+            })
+        };
         let of_slot = task.last_node().and_then(|node| users.current(&name, Some(node)));
+        let of_slot = of_slot.filter(|home| !is_given_up(home));
         let home = of_slot.or_else(|| {
             users
                 .current(&name, None)
@@ -92,22 +137,6 @@ pub fn belongs_to_another_service(tables: &Tables, name: &str, home: &Node, task
     };
     tables.services.values().any(|service| is_other_writer(service) && is_kept_apart(service))
         && !admits_former_home(tables, name, &task.spec.placement)
-}
-
-fn may_leave(tables: &Tables, name: &str, home: &Node, task: &Task) -> bool {
-    let records = tables.volume_records();
-    let selector = task.spec.placement.selector();
-    // A rollback withdraws a consent, and takes the writer back to the data that it has left.
-    let returns = records.left.iter().any(|copy| {
-        copy.volume == name
-            && !copy.is_from_restore
-            && tables
-                .nodes
-                .get(&copy.node)
-                .is_some_and(|node| selector.may_match(node) && node.has_data_in(name))
-    });
-    !selector.may_match(home)
-        && (returns || records.consent(name, &home.id, &task.service_id).is_some())
 }
 
 fn admits_former_home(tables: &Tables, name: &str, placement: &Placement) -> bool {
@@ -143,28 +172,4 @@ pub fn excluded_copies<'t>(tables: &'t Tables, spec: &ServiceSpec) -> Vec<(Strin
         }
     }
     copies
-}
-
-/// True if a new placement shows that the operator wants the service to leave a copy. `before` is `None` for a
-/// new service.
-pub fn is_consent(
-    tables: &Tables,
-    name: &str,
-    home: &Node,
-    before: Option<&Placement>,
-    next: &Placement,
-) -> bool {
-    let is_about_identity =
-        |text: &&String| Constraint::parse(text).is_ok_and(|parsed| parsed.is_about_identity());
-    let constraints = match before {
-        Some(before) => next.constraints_added_to(before),
-        // An unchanged stack file may exclude the node because its labels or its role have changed.
-        None => next.constraints.iter().filter(is_about_identity).cloned().collect(),
-    };
-    let added = Placement { constraints, ..Placement::default() };
-    let selector = next.selector();
-    // A stack file from before a move names the former home, which may not be a node at present.
-    !added.selector().may_match(home)
-        && tables.nodes.values().any(|node| selector.may_match(node))
-        && !admits_former_home(tables, name, next)
 }

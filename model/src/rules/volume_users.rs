@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::unnamed_data::{self, UnnamedClaim, newest_copy};
 use crate::difference::{MapDifference, differences};
 use crate::{Node, NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
 
@@ -20,6 +21,8 @@ pub struct VolumeUsers {
     writers: BTreeMap<String, BTreeMap<TaskId, Arc<Task>>>,
     /// Entries of `Node::volume_uses`.
     records: BTreeMap<String, BTreeMap<NodeId, Timestamp>>,
+    /// Nodes with unnamed data, by its key.
+    unnamed: BTreeMap<String, BTreeMap<NodeId, Arc<Node>>>,
 }
 
 /// Node that has written a volume last, with the time that its record should have.
@@ -53,6 +56,13 @@ impl VolumeUsers {
         }
     }
 
+    /// Returns the ties of a task to anonymous volumes and directories.
+    pub fn unnamed_claims(&self, task: &Task) -> Vec<UnnamedClaim<'_>> {
+        let current =
+            |key: &str| newest_copy(self.unnamed.get(key)?.values().map(AsRef::as_ref), key);
+        unnamed_data::claims(&self.tables, task, current)
+    }
+
     /// Updates to a newer snapshot; returns the volumes whose last use may differ now.
     pub fn follow(&mut self, tables: &Tables) -> BTreeSet<String> {
         let before = std::mem::replace(&mut self.tables, tables.clone());
@@ -75,6 +85,10 @@ impl VolumeUsers {
                     new.and_then(|node| node.volume_uses.get(name)).copied(),
                 );
                 changed.insert(name.clone());
+            }
+            for name in old.into_iter().chain(new).flat_map(|node| node.unnamed_keys()) {
+                let holder = new.filter(|node| node.unnamed_data(name).is_some());
+                put(&mut self.unnamed, name, key, holder.cloned());
             }
             let described = new.and_then(|node| node.description.as_ref());
             changed.extend(

@@ -1,7 +1,8 @@
 //! Pure: warnings about a drain that stops tasks, and about updates and decisions that leave data behind.
 
 use super::local_volumes;
-use super::volume_consent::{excluded_copies, is_consent, required_copies};
+use super::unnamed_data::{self, title};
+use super::volume_consent::{accepted_data, excluded_copies, required_copies};
 use super::volume_users::VolumeUsers;
 use crate::{Availability, Node, Service, ServiceMode, ServiceSpec, Tables, Task};
 
@@ -17,6 +18,14 @@ fn stranded(tables: &Tables, node: &Node, task: &Task) -> Option<String> {
     let spec = &tables.services.get(&task.service_id)?.spec;
     let ServiceMode::Replicated { .. } = spec.mode else { return None };
     let host = node.hostname();
+    if let Some(claim) = unnamed_data::awaited_by(tables, task).first() {
+        return Some(format!(
+            "task {} will not start elsewhere: its {} is on {host}. {}",
+            task.name(),
+            title(&claim.key),
+            acceptance(&spec.name)
+        ));
+    }
     let selector = spec.task.placement.selector();
     let mut others = tables
         .nodes
@@ -67,32 +76,49 @@ pub fn constraint_removal<'c>(
     format!("docker service update {} {service}", options.join(" "))
 }
 
-/// Returns a warning for each volume of a sole writer whose node the next spec excludes.
-pub fn of_update(tables: &Tables, service: &Service, next: &ServiceSpec) -> Vec<String> {
-    let before = &service.spec.task.placement;
-    let mut warnings = Vec::new();
-    if next.task.placement == *before {
-        return warnings;
-    }
-    for (name, home) in excluded_copies(tables, next) {
-        let host = home.hostname();
-        let effect = if is_consent(tables, &name, home, Some(before), &next.task.placement) {
-            "the service will not find"
-        } else if before.selector().may_match(home) {
-            "new tasks will wait for"
-        } else {
-            continue;
-        };
-        warnings.push(format!(
-            "the new constraints exclude {host}, so {effect} the data of volume {name}. \
-             To bring it over: swarmnet volume move --from {host} {name} NODE"
-        ));
-    }
-    warnings
+/// Returns the advice to give up a volume, or the data of a service.
+pub fn acceptance(name: &str) -> String {
+    format!("To start without the data: swarmnet volume accept {name}")
 }
 
-/// Returns the warnings of `volume accept`, from the tables before and after it.
-pub fn of_acceptance(before: &Tables, after: &Tables, volume: &str) -> Vec<String> {
+/// Returns a warning for the data of a sole writer whose node the next spec excludes.
+pub fn of_update(tables: &Tables, service: &Service, next: &ServiceSpec) -> Vec<String> {
+    let before = &service.spec.task.placement;
+    if next.task.placement == *before {
+        return Vec::new();
+    }
+    let mut copies = excluded_copies(tables, next);
+    for task in tables.tasks.of(&service.id).filter(|task| task.is_live()) {
+        let unnamed = unnamed_data::awaited_by(tables, task).into_iter();
+        copies.extend(unnamed.map(|claim| (claim.key, claim.node)));
+    }
+    copies.retain(|(_, home)| {
+        before.selector().may_match(home) && !next.task.placement.selector().may_match(home)
+    });
+    let warning = |(name, home): (String, &Node)| {
+        let host = home.hostname();
+        let advice = if unnamed_data::is_key(&name) {
+            acceptance(&next.name)
+        } else {
+            let command = format!("swarmnet volume move --from {host} {name} NODE");
+            format!("To bring it over: {command}. {}", acceptance(&name))
+        };
+        let data = title(&name);
+        format!(
+            "the new constraints exclude {host}, so new tasks will wait for the data of {data}. {advice}"
+        )
+    };
+    copies.into_iter().map(warning).collect()
+}
+
+/// Returns the warnings of `volume accept` with the name of a volume or service, from the tables before and after it.
+pub fn of_acceptance(before: &Tables, after: &Tables, name: &str) -> Vec<String> {
+    let mut volumes = accepted_data(before, name);
+    volumes.retain(|volume| !unnamed_data::is_key(volume));
+    volumes.iter().flat_map(|volume| of_accepted_volume(before, after, volume)).collect()
+}
+
+fn of_accepted_volume(before: &Tables, after: &Tables, volume: &str) -> Vec<String> {
     let old = before.volume_records();
     let new = after.volume_records();
     let users = VolumeUsers::of(after);

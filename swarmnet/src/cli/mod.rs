@@ -183,7 +183,9 @@ pub(crate) enum Command {
     ///
     /// Run it on a node that is not in a swarm. It reads the backup key, or a key file, from
     /// standard input. Workers reconnect automatically, and their containers keep running.
-    #[command(after_help = "Example:\n  swarmnet restore /var/backups/swarm.backup </etc/swarmnet/backup.key")]
+    #[command(
+        after_help = "Example:\n  swarmnet restore /var/backups/swarm.backup </etc/swarmnet/backup.key"
+    )]
     Restore(RestoreArgs),
     /// Migrate a running Docker swarm, with its services, networks, secrets and configs
     ///

@@ -27,10 +27,10 @@ pub(crate) enum VolumeAction {
     ///
     /// Without NODE, the command ends a reported loss, or else lets waiting tasks start without the data. No copy is deleted.
     #[command(
-        after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_data node02"
+        after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_db\n  swarmnet volume accept shop_data node02"
     )]
     Accept {
-        /// Name of the volume
+        /// Name of the volume; without NODE also of a service, for all the data for which its tasks wait
         volume: String,
         /// Make the copy on this node the current one, and mark the other copies as outdated
         node: Option<String>,

@@ -165,7 +165,7 @@ mod tests {
             backup_keys::open_with_any(&sealed, &fs::read(&keys).unwrap()[..]).unwrap()
         };
         let printed = save(&swarm("old"), &file, Some(&keys)).unwrap();
-        assert!(!printed.contains(backup::KEY_PREFIX), "{printed}");
+        assert!(!printed.contains(KEY_PREFIX), "{printed}");
         for (file, keys, cause) in [
             (&file, &missing, "No such file"),
             (&missing, &keys, "No such file"),

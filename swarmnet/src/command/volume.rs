@@ -71,7 +71,7 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
         }
         VolumeAction::Accept { volume, node: None, daemon } => {
             print_warnings(ask_json(&daemon.socket, "POST /swarm/volumes/accept", volume)?);
-            writeln!(stdout(), "The loss of volume {volume} is accepted.")?;
+            writeln!(stdout(), "The loss of the data of {volume} is accepted.")?;
         }
     }
     Ok(())

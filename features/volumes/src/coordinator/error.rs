@@ -45,6 +45,16 @@ pub enum MoveError {
         shell_word(.data.container.as_str()), shell_word(.data.path.as_str())
     )]
     LostByMove { data: AnonymousData },
+    #[error(
+        "task {task} has a database in an anonymous volume, which a move would lose. Save it, and mount a named \
+         volume there. To proceed without it, add --discard-anonymous-volumes"
+    )]
+    AnonymousDatabase { task: String },
+    #[error(
+        "task {task} waits for its bind mount {path}, which cannot move. Scale the service to 0, copy the directory \
+         to the target, and move the volume. Then scale it up, and run: swarmnet volume accept {service}"
+    )]
+    Directory { task: String, path: String, service: String },
     #[error("{0}, which a restart would lose: upgrade swarmnet on that node first")]
     LostByRestart(AnonymousData),
     #[error("{0}, which cannot follow it to another node: import on its own node")]

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swarmnet_model::rules::service_images;
+use swarmnet_model::rules::{service_images, unnamed_data};
 use swarmnet_model::volume_move::{MoveProgress, Purpose, TaskCheck, VolumeCommand, size_text};
 use swarmnet_model::{NodeId, Task, VolumeCall, VolumeMove};
 use tokio::sync::mpsc;
@@ -115,6 +115,17 @@ impl Mover<'_> {
         self.operation.check_target(moved, &moved.to).await?;
         let root = facts.values().next().ok_or(MoveError::VolumeRemoved)?.root;
         let tables = self.operation.known()?;
+        for (task, key) in users::unnamed_data(&tables, moved) {
+            let service = task.service_name.clone();
+            let task = task.name();
+            match unnamed_data::directory_of(&key) {
+                Some(path) => {
+                    return Err(MoveError::Directory { task, path: path.to_owned(), service });
+                }
+                None if self.operation.discards_anonymous => {}
+                None => return Err(MoveError::AnonymousDatabase { task }),
+            }
+        }
         let host = self.operation.host(&moved.to);
         for user in users::of(&tables, moved) {
             let mut task = Task { spec: user.service.spec.task.clone(), ..user.task.clone() };
@@ -180,6 +191,12 @@ impl Mover<'_> {
         }
         tracing::info!(volumes, from, to, "volumes moved");
         progress.say(format!("{volumes} is on {to}; the copy on {from} is kept as outdated"));
+        if operation.discards_anonymous {
+            let left = users::unnamed_data(&before, moved).into_iter();
+            for (_, key) in left.filter(|(_, key)| unnamed_data::directory_of(key).is_none()) {
+                operation.call(VolumeCall::AcceptLoss { volume: key }).await?;
+            }
+        }
 
         match self.await_users(&arrival).await {
             Err(cause @ MoveError::StartFailed { has_any_run: false, .. })

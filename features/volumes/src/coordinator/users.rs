@@ -5,12 +5,24 @@ use std::path::Path;
 
 use swarmnet_model::rules::local_volumes::{self, host_path};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser};
+use swarmnet_model::rules::unnamed_data;
 use swarmnet_model::task::container::MountKind;
 use swarmnet_model::volume_move::TaskContainer;
 use swarmnet_model::{Node, Tables, Task, TaskId, VolumeMove};
 
 pub(super) fn of<'t>(tables: &'t Tables, moved: &VolumeMove) -> Vec<VolumeUser<'t>> {
     ServiceVolumes::of(tables).users_of_move(moved)
+}
+
+/// Returns the keys of the anonymous volumes and directories that hold the users of a move on the source.
+pub(super) fn unnamed_data<'t>(tables: &'t Tables, moved: &VolumeMove) -> Vec<(&'t Task, String)> {
+    let mut keys = Vec::new();
+    for user in of(tables, moved) {
+        let claims = unnamed_data::awaited_by(tables, user.task).into_iter();
+        let left = claims.filter(|claim| claim.node.id != moved.to);
+        keys.extend(left.map(|claim| (user.task, claim.key)));
+    }
+    keys
 }
 
 /// Returns a path whose files a task on another node would not get. After a takeover from Compose, a spec mounts

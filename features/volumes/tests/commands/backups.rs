@@ -209,9 +209,10 @@ async fn an_archive_without_the_top_directory_keeps_its_mode() {
 
 #[tokio::test(start_paused = true)]
 async fn an_export_refuses_a_volume_whose_data_is_missing() {
-    let cluster = Cluster::with_database(Some("n1")).await;
-    cluster.clients().may_lose_rows = true;
-    cluster.deploy(stack_file(1, Some("n2")));
+    let cluster = Cluster::with_database(None).await;
+    let before_the_move = cluster.tables();
+    cluster.move_to("n2").await.unwrap();
+    cluster.restore(&before_the_move, crate::cluster::HOSTS).await;
     cluster.settle().await;
     assert_eq!(cluster.writer(), Some("n2"));
     cluster.clients().rows_at_stops.clear();

@@ -156,9 +156,6 @@ impl Simulation {
             }
             Action::NewConstraint => {
                 cluster.deploy(stack_file(1, Some(host)));
-                if !cluster.tables().volume_records().consents.is_empty() {
-                    self.consent().await;
-                }
                 self.stack_file = self.service().spec.clone();
             }
             Action::Rejoin | Action::Reinstall => {
@@ -351,16 +348,11 @@ impl Simulation {
         self.cluster.set_status(&self.cluster.node_of(host), NodeState::Ready, None);
     }
 
-    async fn remove_node(&mut self, host: &str) -> anyhow::Result<()> {
+    async fn remove_node(&self, host: &str) -> anyhow::Result<()> {
         let cluster = self.cluster.clone();
         let id = cluster.node_of(host);
-        let has_data = cluster.tables().nodes[&id].volume_uses.contains_key(VOLUME);
         cluster.lose(host);
         cluster.leader().call(Call::RemoveNode { id, force: true })?;
-        if has_data {
-            self.unpin();
-            self.consent().await;
-        }
         cluster.settle().await;
         cluster.join(host);
         Ok(())

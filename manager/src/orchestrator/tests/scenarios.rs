@@ -25,6 +25,11 @@ fn labels_and_local_volumes_decide_when_and_where_tasks_run() {
 }
 
 #[test]
+fn anonymous_volumes_and_directories_hold_their_tasks() {
+    check(expect_file!["scenarios/unnamed_data.txt"]);
+}
+
+#[test]
 fn updates_replace_what_is_out_of_date() {
     check(expect_file!["scenarios/update.txt"]);
 }
