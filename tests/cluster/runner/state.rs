@@ -64,7 +64,9 @@ fn objects_of_engine(lab: &Lab, host: &str) -> Vec<String> {
 
 fn objects_of_swarm(lab: &Lab) -> Vec<String> {
     let read = |path: &str| lab.get::<Value>("master", Socket::Daemon, path);
-    let swarm = read("/swarm").map(|swarm| {
+    let swarm = read("/swarm").map(|mut swarm| {
+        // An update stores the keys in the order of its client.
+        swarm.sort_all_objects();
         format!("swarm {} {} {}", swarm["Spec"], swarm["DefaultAddrPool"], swarm["DataPathPort"])
     });
     let networks = format!("/networks?filters={}", escaped(r#"{"scope":{"swarm":true}}"#));
