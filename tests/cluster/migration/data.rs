@@ -115,6 +115,7 @@ fn change_services(swarm: &DockerSwarm) {
         "docker run --rm --network none -v data:/data busybox sh -c 'echo kept >/data/row'",
     );
     swarm.line("master", "docker service update -d --constraint-add node.hostname==node02 db");
+    wait_for("the release", || swarm.try_line("master", "swarmnet volume accept data").ok());
     swarm.await_database("node02");
     each(swarm, "SELECT COUNT(*) FROM orders", "2\n");
 }

@@ -75,7 +75,6 @@ fn protect_an_anonymous_volume(lab: &Lab, archive: &str) {
          postgres:15 sleep 100000"
     ));
     lab.docker(&format!("exec high.1 touch {IMAGE_VOLUME}/row"));
-    await_status(lab, "", &format!("{IMAGE_VOLUME} hides part of volume high of service high"));
 
     let files = || sh(lab, "master", &format!("docker exec high.1 ls {IMAGE_VOLUME}"));
     for (command, advice) in [
@@ -126,8 +125,9 @@ fn record_the_history(lab: &Lab) {
     output(lab, "swarmnet volume move db node02 && swarmnet volume prune --yes");
     assert_eq!(replaced_row(lab), "damaged", "a prune keeps replaced data");
     lab.docker("service update --detach --constraint-add node.hostname==master db");
-    await_on(lab, "db", "master");
+    await_status(lab, "", "has no successor");
     output(lab, "swarmnet volume accept db");
+    await_on(lab, "db", "master");
     for entry in [
         "volume db exported from node01",
         "volume db imported on node01",

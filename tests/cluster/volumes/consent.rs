@@ -67,7 +67,7 @@ pub(crate) fn data_outlasts_scaling_and_a_fallback(lab: &Lab) {
     wait_for("the added replica", || running(lab, "db").contains(&"db.2 node01".to_owned()));
     lab.docker("service scale --detach db=1");
     wait_for("the end of the added replica", || lab.task_containers("node01").len() == 1);
-    assert_contains(&status(lab), "you give up the data of volume db");
+    assert_contains(&status(lab), "To start without the data: swarmnet volume accept db");
 
     let accepted = sh(lab, "master", "swarmnet volume accept db node01 2>&1");
     assert_contains(&accepted, &format!("volume db on node02 {KEPT}"));

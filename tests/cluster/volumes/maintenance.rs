@@ -72,21 +72,17 @@ pub(crate) fn take_constraints_along(lab: &Lab) {
     assert_eq!(lab.task_ids("dump"), runs, "the move has repeated a job");
 }
 
-pub(crate) fn left_volumes_are_brought_over(lab: &Lab) {
-    const FAULT: &str = "without the data of volume db, which is on node01";
-    const REMEDY: &str = "swarmnet volume move --from node01 db node02";
+pub(crate) fn excluded_volumes_are_brought_over(lab: &Lab) {
     create_writer(lab, "db", "");
     let update = lab
         .sh("master", "docker service update --detach --constraint-add node.hostname==node02 db");
-    assert_contains(&update.text(), "will not find the data of volume db");
-    await_on(lab, "db", "node02");
-    wait_for("the fault", || status(lab).contains(FAULT));
-    assert_contains(&status(lab), REMEDY);
-    assert_contains(&sh(lab, "master", "swarmnet volume prune --yes"), "no copy to remove");
+    assert_contains(&update.text(), "new tasks will wait for the data of volume db");
+    wait_for("the finding", || status(lab).contains("swarmnet volume move --from node01 db NODE"));
+    assert_eq!(lab.task_containers("node02").len(), 0);
 
-    sh(lab, "master", REMEDY);
+    sh(lab, "master", "swarmnet volume move --from node01 db node02");
+    await_on(lab, "db", "node02");
     await_row(lab, "db");
-    wait_for("the end of the fault", || !status(lab).contains(FAULT));
 }
 
 /// Writes to a mapped page that is already dirty, which changes no time of the file, until the task stops.

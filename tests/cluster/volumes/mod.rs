@@ -12,6 +12,7 @@ pub(crate) mod shared;
 pub(crate) mod snapshots;
 mod tasks;
 pub(crate) mod turns;
+pub(crate) mod unnamed;
 
 use crate::runner::case::Body::Destructive;
 use crate::runner::case::{Case, full};
@@ -28,7 +29,8 @@ pub(crate) const CASES: &[Case] = &[
     full("databases_return_from_restic_and_tar", Destructive(databases::return_from_restic_and_tar)),
     full("volume_moves_change_nothing_if_tasks_cannot_start", Destructive(maintenance::change_nothing_if_tasks_cannot_start)),
     full("volume_moves_take_constraints_along", Destructive(maintenance::take_constraints_along)),
-    full("volumes_that_were_left_are_brought_over", Destructive(maintenance::left_volumes_are_brought_over)),
+    full("volumes_on_an_excluded_node_are_brought_over", Destructive(maintenance::excluded_volumes_are_brought_over)),
+    full("volumes_without_names_stay_with_their_tasks", Destructive(unnamed::stay_with_their_tasks)).matrix(),
     full("volumes_that_are_empty_hold_no_task", Destructive(consent::empty_volumes_hold_no_task)),
     full("volumes_outlast_scaling_and_a_fallback", Destructive(consent::data_outlasts_scaling_and_a_fallback)),
     full("volumes_on_shared_storage_keep_one_writer", Destructive(shared::writer_stays_while_its_node_answers)),

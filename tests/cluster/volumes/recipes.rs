@@ -8,6 +8,7 @@ use std::process::Child;
 
 use tempfile::TempDir;
 
+use super::snapshots::forget_a_move;
 use super::tasks::{await_on, sh};
 use crate::lab::{Lab, Ran, address, assert_contains, until, wait_for};
 use crate::support::console;
@@ -72,7 +73,7 @@ pub(crate) fn for_dumps_survive_failures(lab: &Lab) {
     }
     cron.succeeds(&restore);
     assert_eq!(cron.summary(), saved);
-    cron.fail_after_an_empty_start(&[&dump, &roles]);
+    cron.fail_while_the_data_is_in_doubt(&[&dump, &roles]);
 }
 
 pub(crate) fn for_volumes_survive_failures(lab: &Lab) {
@@ -102,7 +103,7 @@ pub(crate) fn for_volumes_survive_failures(lab: &Lab) {
     cron.fails_to_write(&from_directory, 1);
     cron.fail_without_a_daemon("master", &[&from_directory]);
     assert_eq!(sh(lab, "master", "docker volume ls --quiet --filter name=notes_data"), "");
-    cron.fail_after_an_empty_start(&[&export]);
+    cron.fail_while_the_data_is_in_doubt(&[&export]);
 }
 
 pub(crate) fn keep_a_swarm_backup_with_its_key(lab: &Lab) {
@@ -282,12 +283,14 @@ impl<'a> Cron<'a> {
         assert!(!output.status.success(), "{recipe} succeeds: {output:?}");
     }
 
-    /// Lets the database start on an empty volume, where the application creates its tables again.
-    fn fail_after_an_empty_start(&self, recipes: &[&str]) {
-        self.lab.docker("service update --detach --constraint-add node.hostname==node02 shop_db");
-        await_on(self.lab, "shop_db", "node02");
-        self.query("postgres", "CREATE DATABASE shop");
-        self.query("shop", "CREATE TABLE orders (); CREATE TABLE payments ()");
+    /// Leaves the swarm unsure whether the database has its newest data.
+    fn fail_while_the_data_is_in_doubt(&self, recipes: &[&str]) {
+        let archive = self.folder.path().join("state.tar").display().to_string();
+        forget_a_move(self.lab, "shop_data", "shop_db", &archive);
+        wait_for("the fault", || {
+            self.run("swarmnet status").text().contains("volume-data-missing")
+        });
+        wait_for("the database", || self.run("docker exec shop_db.1 pg_isready").ok());
         self.changes_nothing(|| recipes.iter().for_each(|recipe| self.fails(recipe)));
     }
 

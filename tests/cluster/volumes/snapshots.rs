@@ -19,6 +19,17 @@ fn take_snapshot(lab: &Lab, host: &str, archive: &str) {
     wait_for("a swarm without faults", || lab.sh("master", "swarmnet status").ok());
 }
 
+/// Moves a volume to node02, and takes the manager back to the time before. Its service stays on node02.
+pub(super) fn forget_a_move(lab: &Lab, volume: &str, service: &str, archive: &str) {
+    take_snapshot(lab, "master", archive);
+    sh(lab, "master", &format!("swarmnet volume move --yes {volume} node02"));
+    await_on(lab, service, "node02");
+    lab.lab_ok(&["stop", "master", "daemon"]);
+    start_from(lab, "master", archive);
+    wait_for("a manager that answers", || lab.sh("master", "docker node ls").ok());
+    await_on(lab, service, "node02");
+}
+
 pub(crate) fn leave_the_writer_with_its_data(lab: &Lab) {
     lab.form();
     let folder = tempfile::tempdir().unwrap();
@@ -26,13 +37,7 @@ pub(crate) fn leave_the_writer_with_its_data(lab: &Lab) {
     create_writer(lab, "db", "");
     await_on(lab, "db", "node01");
 
-    take_snapshot(lab, "master", &archive);
-    sh(lab, "master", "swarmnet volume move --yes db node02");
-    await_on(lab, "db", "node02");
-    lab.lab_ok(&["stop", "master", "daemon"]);
-    start_from(lab, "master", &archive);
-    wait_for("a manager that answers", || lab.sh("master", "docker node ls").ok());
-    await_on(lab, "db", "node02");
+    forget_a_move(lab, "db", "db", &archive);
     sh(lab, "master", "swarmnet volume accept db node02");
     await_row(lab, "db");
 
