@@ -26,6 +26,7 @@ use swarmnet_model::{
 use swarmnet_proto::v1::VolumeWriter;
 
 use crate::store::Change;
+use crate::volumes::original_replicas::is_scaled_up;
 use crate::volumes::volume_memory::{is_sole_volume, orphan};
 
 const REPLACED: &str = "another node has had this task's volume since the backup";
@@ -90,7 +91,9 @@ pub fn volumes(
         // A node that has reported earlier may have seemed to replace this copy.
         records.outdated.retain(|copy| copy.volume != *name || copy.node != *id);
         records.held.remove(name);
-        if !is_confirmed(name, &writers) && is_sole_volume(tables, name) {
+        // An added replica may create the volume again on the old node, which would then pass for the data.
+        let is_unsure = !is_confirmed(name, &writers) || is_scaled_up(tables, name);
+        if is_unsure && is_sole_volume(tables, name) {
             records.held.insert(name.clone(), hold());
         }
     }

@@ -93,6 +93,14 @@ fn note(
     original.or_insert(OriginalReplica { slot, volumes: BTreeSet::new() }).volumes.extend(volumes);
 }
 
+/// True if a service has added replicas that write a volume of this name.
+pub(crate) fn is_scaled_up(tables: &Tables, volume: &str) -> bool {
+    tables.services.values().any(|service| {
+        has_several_replicas(&service.spec)
+            && tables.volume_records().original_slot(&service.spec.name, volume).is_some()
+    })
+}
+
 /// Returns the volumes that all replicas write under one name, and that tie them to a node.
 fn common_volumes(tables: &Tables, spec: &ServiceSpec, task: &Task) -> BTreeSet<String> {
     let volumes = local_volumes::of_task(task).filter(|(_, mount)| {
