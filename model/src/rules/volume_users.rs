@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::unnamed_data::{self, UnnamedClaim, newest_copy};
+use crate::cluster::volumes::Hold;
 use crate::difference::{MapDifference, differences};
 use crate::{Node, NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
 
@@ -123,7 +124,11 @@ impl VolumeUsers {
         let recorded = record.map(|(node, _)| node);
         let recorded_at = record.map_or(Timestamp::UNSET, |(_, at)| *at);
         let started = || self.writers_of(name).filter(|task| task.has_run());
-        let newer = || started().filter(|task| task.logical_time() > recorded_at);
+        // The record has gone with a removed node, and the ended tasks of other nodes are older than it was.
+        let hold = self.tables.volume_records().held.get(name);
+        let has_lost_record = matches!(hold, Some(Hold::NodeRemoved { .. }));
+        let newer =
+            || started().filter(|task| !has_lost_record && task.logical_time() > recorded_at);
         let running = started().filter(|task| task.is_live() && !self.tables.is_lost(task));
         let running =
             running.max_by_key(|task| (task.node_id.as_ref() == recorded, task.logical_time()));
