@@ -60,7 +60,9 @@ fn await_waits(lab: &Lab) {
             .iter()
             .all(|name| status.contains(&format!("task {name}.1 waits for its data")))
     });
-    assert!(running(lab, "app").is_empty() && running(lab, "db").is_empty());
+    // A task of a node that is down stays listed as running.
+    let tasks = [running(lab, "app"), running(lab, "db")].concat();
+    assert!(tasks.iter().all(|task| task.ends_with("node01")), "{tasks:?}");
 }
 
 fn outlast_a_drain_and_a_prune(lab: &Lab) {
