@@ -139,7 +139,9 @@ pub(crate) fn note_removal(
     for name in named.chain(unnamed.iter().copied()) {
         // The operator has released the tasks that wait, and one of them may have started by now.
         let is_given_up = |consent: &Consent| consent.volume == *name && consent.node == node.id;
-        if !records.consents.iter().any(is_given_up) {
+        // The return of a removed host must not end an earlier hold, such as that of a restore.
+        let is_held = heir.is_none() && records.held.contains_key(name);
+        if !is_held && !records.consents.iter().any(is_given_up) {
             records.held.insert(name.clone(), hold.clone());
         }
     }
