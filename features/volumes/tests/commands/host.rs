@@ -89,7 +89,8 @@ impl Host {
     pub(crate) fn work(&self, tables: &Tables, node: &Node, now: Timestamp) -> Vec<Change> {
         // The agent stops and removes the containers of tasks that it is no longer told about.
         self.state().containers.retain(|id, _| {
-            tables.tasks.get(id).is_some_and(|task| task.status.state != TaskState::Orphaned)
+            let own = tables.tasks.get(id).filter(|task| task.node_id.as_ref() == Some(&node.id));
+            own.is_some_and(|task| task.status.state != TaskState::Orphaned)
         });
         let mut reports = Vec::new();
         let unfinished =
