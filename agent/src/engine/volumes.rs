@@ -18,11 +18,8 @@ pub(crate) fn fillable(request: &ContainerRequest) -> BTreeSet<String> {
     named.map(|(name, _)| name.to_owned()).collect()
 }
 
-/// Returns the mounts for which the engine would create local volumes, after adding those that the image declares.
-pub(crate) fn anonymous<'r>(
-    request: &'r mut ContainerRequest,
-    image: &Image,
-) -> Vec<&'r mut EngineMount> {
+/// Adds a mount for each volume that the image declares, as the engine would.
+pub(crate) fn add_declared(request: &mut ContainerRequest, image: &Image) {
     let mounts = request.body.host_config.get_or_insert_default().mounts.get_or_insert_default();
     let declared =
         image.config["Volumes"].as_object().into_iter().flat_map(|volumes| volumes.keys());
@@ -38,13 +35,19 @@ pub(crate) fn anonymous<'r>(
             });
         }
     }
-    let is_anonymous = |mount: &&mut EngineMount| {
-        mount.typ == Some(MountType::VOLUME)
-            && mount.source.is_none()
-            && mount.read_only != Some(true)
-            && has_no_driver(mount)
-    };
-    mounts.iter_mut().filter(is_anonymous).collect()
+}
+
+/// Returns the mounts for which the engine would create local volumes.
+pub(crate) fn anonymous(request: &mut ContainerRequest) -> Vec<&mut EngineMount> {
+    let mounts = request.body.host_config.get_or_insert_default().mounts.get_or_insert_default();
+    mounts.iter_mut().filter(|mount| is_anonymous(mount)).collect()
+}
+
+fn is_anonymous(mount: &EngineMount) -> bool {
+    mount.typ == Some(MountType::VOLUME)
+        && mount.source.is_none()
+        && mount.read_only != Some(true)
+        && has_no_driver(mount)
 }
 
 fn has_no_driver(mount: &EngineMount) -> bool {
@@ -57,7 +60,9 @@ fn has_no_driver(mount: &EngineMount) -> bool {
 
 /// Place of the files at a path of a container.
 pub(crate) enum Storage {
-    /// Directory of a named volume or a bind mount.
+    /// Anonymous volume at this very path, which the task can take over.
+    Anonymous,
+    /// Directory in a named volume or a bind mount.
     Local(PathBuf),
     /// Volume with a driver, whose files the node cannot see before it is mounted.
     Remote,
@@ -75,12 +80,16 @@ pub(crate) fn storage_at(
         || request.body.host_config.iter().flat_map(|config| config.mounts.iter().flatten());
     let mount_at =
         |path: &Path| mounts().find(|mount| mount.target.as_deref().map(Path::new) == Some(path));
-    let Some(mount) = path.ancestors().find_map(mount_at) else { return Storage::Temporary };
+    let closest = path
+        .ancestors()
+        .find_map(|target| Some((mount_at(target)?, path.strip_prefix(target).ok()?)));
+    let Some((mount, below)) = closest else { return Storage::Temporary };
     match (&mount.source, mount.typ == Some(MountType::VOLUME)) {
+        (None, _) if is_anonymous(mount) && below.as_os_str().is_empty() => Storage::Anonymous,
         (None, _) => Storage::Temporary,
         (Some(_), true) if !has_no_driver(mount) => Storage::Remote,
-        (Some(name), true) => Storage::Local(volumes_folder.join(name).join("_data")),
-        (Some(source), false) => Storage::Local(source.into()),
+        (Some(name), true) => Storage::Local(volumes_folder.join(name).join("_data").join(below)),
+        (Some(source), false) => Storage::Local(Path::new(source).join(below)),
     }
 }
 

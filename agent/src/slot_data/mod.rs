@@ -33,8 +33,8 @@ use crate::engine::volumes::Storage;
 use crate::engine::{ContainerFacts, ContainerRequest, Engine, EngineError, volumes};
 use crate::managers::received_view::ReceivedView;
 use crate::replace_file::replace_synced;
-use records::MountRecord;
 pub use records::MountRecords;
+use records::{MountRecord, keeps_databases};
 use search::has_file;
 pub use search::has_sqlite_file;
 
@@ -84,15 +84,12 @@ impl SlotData {
         let key = anonymous_key(task);
         // The last periodic search may be older than the predecessor's database.
         self.search(|record| record.key == key).await;
-        let targets = volumes::anonymous(request, &image)
-            .into_iter()
-            .filter_map(|mount| mount.target.as_ref());
-        let targets: Vec<_> = targets.map(PathBuf::from).collect();
-        let abandoned = self.records.borrow().abandoned_databases(task, &targets);
-        for database in abandoned {
+        volumes::add_declared(request, &image);
+        let databases = self.records.borrow().current_databases(task);
+        for database in databases {
             check_replacement(&database, request).await?;
         }
-        let volumes = volumes::anonymous(request, &image);
+        let volumes = volumes::anonymous(request);
         if volumes.is_empty() {
             return Ok(());
         }
@@ -122,8 +119,7 @@ impl SlotData {
             for (key, source, mount) in &found {
                 let record = records.add(task, key, source, &mount.target);
                 record.path.clone_from(&mount.path);
-                record.expects_database = task.service_labels.options().sticky_volumes
-                    != Some(false)
+                record.expects_database = keeps_databases(task)
                     && holds_database(&task.spec.container, &mount.target, false);
                 // Images declare volumes that stay empty if the user mounts the data elsewhere.
                 record.is_database |= record.expects_database && !record.is_volume();
@@ -168,9 +164,11 @@ impl SlotData {
                 .map(|record| record.tasks.extract_if(.., &is_gone).count());
             removed.sum::<usize>() > 0
         });
-        // A database is never removed, however new it is.
-        self.search(MountRecord::is_unneeded).await;
-        for MountRecord { source, .. } in self.select(MountRecord::is_unneeded) {
+        // A database is never removed, however new it is. So a volume that another caller releases during this
+        // search is left to that caller.
+        let released = self.select(MountRecord::is_unneeded);
+        self.search(|record| released.contains(record)).await;
+        for MountRecord { source, .. } in self.select(|record| released.contains(record)) {
             match self.engine.remove_volume(&source).await {
                 Ok(()) => self
                     .records
@@ -279,7 +277,7 @@ async fn check_replacement(
         Storage::Local(path) => {
             spawn_blocking(move || has_file(&path, |_| true)).await.unwrap_or(false)
         }
-        Storage::Remote => true,
+        Storage::Anonymous | Storage::Remote => true,
         Storage::Temporary => false,
     };
     let message = format!(

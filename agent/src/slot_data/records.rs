@@ -14,6 +14,11 @@ use swarmnet_model::{NodeView, Task, TaskId, Timestamp, UnnamedData};
 /// Bytes that an entry of the report needs beside its key.
 const REPORT_ENTRY_BYTES: usize = 64;
 
+/// False if the service's label gives up its data.
+pub(super) fn keeps_databases(task: &Task) -> bool {
+    task.service_labels.options().sticky_volumes != Some(false)
+}
+
 /// Anonymous volume or directory that tasks of a slot mount.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -72,7 +77,6 @@ impl MountRecords {
     /// Returns the anonymous volume that a task takes over at a path.
     pub(super) fn volume_for(&self, task: &Task, target: &str, view: &NodeView) -> Option<&str> {
         let key = anonymous_key(task);
-        let keeps_databases = task.service_labels.options().sticky_volumes != Some(false);
         // A slot that returns from another node must not find its files of long ago.
         let was_here =
             task.slot_facts.last_node.is_none() || task.slot_facts.last_node == task.node_id;
@@ -87,7 +91,7 @@ impl MountRecords {
         };
         let is_taken_over = |record: &&MountRecord| {
             record.tasks.contains(&task.id)
-                || record.is_database && keeps_databases
+                || record.is_database && keeps_databases(task)
                 || is_restart(record)
         };
         let records =
@@ -96,17 +100,13 @@ impl MountRecords {
         newest.map(|record| record.source.as_str())
     }
 
-    /// Returns the databases of a slot that a task with anonymous volumes at these paths would not get.
-    pub(super) fn abandoned_databases(&self, task: &Task, targets: &[PathBuf]) -> Vec<MountRecord> {
+    /// Returns the anonymous volumes with the databases that a task needs.
+    pub(super) fn current_databases(&self, task: &Task) -> Vec<MountRecord> {
         let key = anonymous_key(task);
-        let is_kept = task.service_labels.options().sticky_volumes != Some(false);
-        let is_abandoned = |record: &&MountRecord| {
-            record.key == key
-                && record.is_current
-                && record.is_database
-                && !targets.contains(&record.target)
+        let is_needed = |record: &&MountRecord| {
+            record.key == key && record.is_current && record.is_database && keeps_databases(task)
         };
-        self.mounts.iter().filter(|_| is_kept).filter(is_abandoned).cloned().collect()
+        self.mounts.iter().filter(is_needed).cloned().collect()
     }
 
     /// Notes that a task has a mount, and returns the record.
@@ -143,7 +143,7 @@ impl MountRecords {
             let is_mounted = record.tasks.contains(&task.id);
             if is_mounted && record.written_at <= time {
                 record.written_at = time;
-                record.is_disposable = task.service_labels.options().sticky_volumes == Some(false);
+                record.is_disposable = !keeps_databases(task);
                 record.is_current |= !record.is_volume();
                 record.is_reported |= can_be_held(task) && task.is_live();
             }
