@@ -1,11 +1,11 @@
 //! Finds the anonymous volumes and the local directories among the mounts of a container.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use swarmnet_model::Task;
 use swarmnet_model::rules::bind_sources::can_be_damaged;
-use swarmnet_model::rules::local_volumes::{is_anonymous, is_plain_local};
+use swarmnet_model::rules::local_volumes::{host_path, is_anonymous, is_plain_local};
 use swarmnet_model::rules::unnamed_data::{anonymous_key, can_be_held, directories, directory_key};
 use tokio::task::spawn_blocking;
 
@@ -34,10 +34,14 @@ pub(super) async fn data_mounts(
         {
             volumes.push((anonymous_key(task), name.clone(), mount.clone()));
         } else if let Some(directory) = directory.filter(|_| can_be_held(task)) {
+            // The engine mounts the device of a volume only while a container runs.
+            let device = host_path(directory).filter(|_| mount.volume.is_some());
+            let path = device.map_or_else(|| mount.path.clone(), PathBuf::from);
+            let source = path.display().to_string();
             binds.push((
                 directory_key(task, directory),
-                mount.path.display().to_string(),
-                mount.clone(),
+                source,
+                WritableMount { path, ..mount.clone() },
             ));
         }
     }

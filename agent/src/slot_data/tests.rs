@@ -3,7 +3,7 @@ use std::path::Path;
 use serde_json::json;
 use swarmnet_docker_client::objects::Image;
 use swarmnet_model::labels::STICKY_VOLUMES;
-use swarmnet_model::task::container::{Mount, MountKind};
+use swarmnet_model::task::container::{LogDriver, Mount, MountKind};
 use swarmnet_model::{DesiredState, NodeId, TaskState, testing};
 
 use super::*;
@@ -163,6 +163,68 @@ async fn a_task_without_the_volume_of_a_database_needs_other_files_there() {
     assert!(host.data.name_volumes(&task, &mut request, &NodeView::new()).await.is_err());
     std::fs::write(directory.join("table"), "").unwrap();
     host.data.name_volumes(&task, &mut request, &NodeView::new()).await.unwrap();
+}
+
+#[tokio::test]
+async fn other_files_in_a_mount_above_a_database_do_not_replace_it() {
+    let mut host = Host::new();
+    host.start_version(1).await;
+    let task = host.next_task(2);
+    let directory = host.root.path().join("lib");
+    std::fs::create_dir_all(directory.join("mysql")).unwrap();
+    std::fs::write(directory.join("notes"), "").unwrap();
+    let mut request = request_for("nginx");
+    let mount = json!({"Type": "bind", "Source": directory, "Target": "/var/lib"});
+    request.body.host_config = serde_json::from_value(json!({"Mounts": [mount]})).unwrap();
+    assert!(host.data.name_volumes(&task, &mut request, &NodeView::new()).await.is_err());
+    std::fs::write(directory.join("mysql/table"), "").unwrap();
+    host.data.name_volumes(&task, &mut request, &NodeView::new()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_volume_that_is_released_during_a_search_is_not_removed_without_its_own() {
+    let mut host = Host::new();
+    let first = host.start_version(1).await;
+    let updated = host.start_version(2).await;
+    write_sqlite(&updated[0]);
+    let release_during_search = async {
+        let release = |records: &mut MountRecords| {
+            records.mounts.iter_mut().for_each(|record| record.tasks.clear())
+        };
+        host.data.records.send_modify(release);
+    };
+    let (removed, ()) =
+        tokio::join!(biased; host.forget(|task| task.as_str() == "t0"), release_during_search);
+    assert_eq!(removed, first[..1]);
+}
+
+#[tokio::test]
+async fn a_volume_that_binds_a_local_directory_is_reported_as_that_directory() {
+    let mut host = Host::new();
+    let mut task = host.next_task(1);
+    let directory = host.root.path().display().to_string();
+    let options = [("o", "bind"), ("type", "none"), ("device", &directory)];
+    let options =
+        options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let driver = Some(LogDriver { name: "local".to_owned(), options });
+    let kind = MountKind::Volume { no_copy: false, labels: BTreeMap::new(), driver, subpath: None };
+    let target = DATABASE.to_owned();
+    let mount = Mount {
+        kind,
+        source: "rows".to_owned(),
+        target: target.clone(),
+        read_only: false,
+        consistency: None,
+    };
+    task.spec.container.mounts.push(mount);
+    let mounted = WritableMount {
+        target,
+        path: "/var/lib/docker/volumes/rows/_data".into(),
+        volume: Some("rows".to_owned()),
+    };
+    host.data.note_start(&task, &container(vec![mounted])).await;
+    let report = host.data.records().borrow().report();
+    assert!(report[&format!("{}.1:{directory}", task.service_name)].is_database, "{report:?}");
 }
 
 #[tokio::test]

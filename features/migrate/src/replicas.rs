@@ -166,19 +166,14 @@ fn unnamed_data(spec: &ServiceSpec) -> Option<String> {
     let mut written = container.mounts.iter().filter(|mount| !mount.read_only);
     let place = written.find_map(|mount| {
         let is_database = holds_database(container, &mount.target, false);
-        match mount.kind {
-            MountKind::Bind { .. } if is_single && is_data_directory(&mount.source) => {
-                (is_database || sticky == Some(true)).then(|| mount.source.clone())
-            }
-            MountKind::Volume { .. } if mount.source.is_empty() && is_database => {
-                Some(format!("an anonymous volume at {}", mount.target))
-            }
-            MountKind::Bind { .. }
-            | MountKind::Volume { .. }
-            | MountKind::Tmpfs { .. }
-            | MountKind::Image { .. }
-            | MountKind::Npipe => None,
+        if let Some(path) = local_volumes::host_path(mount) {
+            let waits =
+                is_single && is_data_directory(path) && (is_database || sticky == Some(true));
+            return waits.then(|| path.to_owned());
         }
+        let is_anonymous =
+            matches!(mount.kind, MountKind::Volume { .. }) && mount.source.is_empty();
+        (is_anonymous && is_database).then(|| format!("an anonymous volume at {}", mount.target))
     });
     place.filter(|_| sticky != Some(false))
 }

@@ -41,6 +41,8 @@ pub fn may_write(tables: &Tables, node: &Node, task: &Task) -> bool {
 /// True if a successor on another node may get the same files.
 fn is_shared(tables: &Tables, node: &Node, task: &Task, mount: &Mount) -> bool {
     match &mount.kind {
+        // The node has found the directory on its own disk.
+        _ if node.unnamed_data(&directory_key(task, mount)).is_some() => false,
         MountKind::Volume { driver, .. } => {
             let has_driver = driver.as_ref().is_some_and(may_be_remote)
                 && !is_transient(mount)
@@ -53,7 +55,6 @@ fn is_shared(tables: &Tables, node: &Node, task: &Task, mount: &Mount) -> bool {
         // the node's own disk waits for the node anyway.
         MountKind::Bind { .. } => {
             data_folder(&task.spec.container) == Some(mount.target.as_str())
-                && node.unnamed_data(&directory_key(task, mount)).is_none()
                 && !awaited_by(tables, task).iter().any(|name| node.has_volume(name))
         }
         MountKind::Tmpfs { .. } | MountKind::Image { .. } | MountKind::Npipe => false,

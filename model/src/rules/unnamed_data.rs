@@ -10,10 +10,10 @@
 //!   db.1:/srv/db        a directory
 //! ```
 
-use super::local_volumes::{Affinity, is_exclusive};
+use super::local_volumes::{Affinity, host_path, is_exclusive};
 use crate::name::short_list;
 use crate::node::UnnamedData;
-use crate::task::container::{Mount, MountKind};
+use crate::task::container::Mount;
 use crate::{Node, ServiceMode, Tables, Task};
 
 const SEPARATOR: char = ':';
@@ -39,7 +39,12 @@ pub fn anonymous_key(task: &Task) -> String {
 }
 
 pub fn directory_key(task: &Task, mount: &Mount) -> String {
-    format!("{}.{}{SEPARATOR}{}", task.service_name, task.slot, mount.source)
+    format!(
+        "{}.{}{SEPARATOR}{}",
+        task.service_name,
+        task.slot,
+        host_path(mount).unwrap_or_default()
+    )
 }
 
 pub fn is_key(name: &str) -> bool {
@@ -74,10 +79,12 @@ pub fn can_be_held(task: &Task) -> bool {
     task.slot > 0 && task.job_iteration.is_none()
 }
 
-/// Returns the writable bind mounts of a task.
+/// Returns the writable bind mounts of a task, including volumes with the option `o=bind`.
 pub fn directories(task: &Task) -> impl Iterator<Item = &Mount> {
     let mounts = task.spec.container.mounts.iter();
-    mounts.filter(|mount| matches!(mount.kind, MountKind::Bind { .. }) && !mount.read_only)
+    mounts.filter(|mount| {
+        host_path(mount).is_some_and(|path| path.starts_with('/')) && !mount.read_only
+    })
 }
 
 /// Returns all keys under which a node may report data of a task.

@@ -39,7 +39,7 @@ pub(crate) fn keeps_every_row(engine: Engine) {
     let said = swarm.line("master", "swarmnet migrate --yes");
     assert_contains(&said, "anonymous keeps data in an anonymous volume at /var/lib/mysql. From");
     assert_contains(&said, "bind keeps data in /etc/docker/bind on node02");
-    assert!(!said.contains("device keeps data"), "a volume with a device holds no task: {said}");
+    assert_contains(&said, "device keeps data in /etc/docker/device on node01");
     each(
         swarm,
         "SELECT * FROM orders; INSERT INTO orders VALUES ('TASK in swarmnet')",

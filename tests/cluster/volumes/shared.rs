@@ -7,7 +7,8 @@ const ON_NODE01: &str = "node.hostname==node01";
 
 /// Only real kernels answer the probes of other nodes.
 pub(crate) fn writer_stays_while_its_node_answers(lab: &Lab) {
-    let volume = "--mount source=db,target=/data,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/tmp";
+    // The options stand in for those of NFS, which the kernel may lack.
+    let volume = "--mount source=db,target=/data,volume-opt=type=ramfs,volume-opt=device=ramfs";
     for (name, mount) in [("db", volume), ("web", "--mount type=tmpfs,target=/data")] {
         lab.create(&format!("--name {name} --constraint {ON_NODE01} {mount} {SLEEPER}"));
         lab.docker(&format!(
