@@ -8,6 +8,7 @@
 #include "prog/to_uplink.h"
 #include "prog/from_host.h"
 #include "prog/from_loopback.h"
+#include "prog/to_loopback.h"
 #include "prog/from_dns.h"
 #include "prog/queues.h"
 #include "prog/socket.h"

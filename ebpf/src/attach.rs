@@ -209,8 +209,14 @@ impl Dataplane {
             }
             unpin(&pin)?;
         }
-        let is_shared =
-            matches!(hook, Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress | Hook::Loopback);
+        let is_shared = matches!(
+            hook,
+            Hook::Uplink
+                | Hook::Layer3
+                | Hook::UplinkEgress
+                | Hook::Loopback
+                | Hook::LoopbackEgress
+        );
         let flags = if is_shared { sys::LINK_FIRST } else { 0 };
         let side = if hook.is_egress() { sys::TCX_EGRESS } else { sys::TCX_INGRESS };
         let link = sys::link_create(program, ifindex, side, flags)?;

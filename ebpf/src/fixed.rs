@@ -26,6 +26,8 @@ pub const DNS_ON_LINK: u32 = 0x2000;
 pub const PLACEHOLDER_MARK: u32 = 0x7377_6e70;
 /// Mark of the packets on `swn-host` that a rule of the operator has redirected to a published port.
 pub const REDIRECTED_MARK: u32 = 0x7377_6e72;
+/// Mark of a client's first packet on its way back from the input rules to its uplink.
+pub const PASSED_INPUT_MARK: u32 = 0x7377_6e69;
 /// Mark of the egress of a container with its own source address, from its gateway to the nft table.
 pub const SOURCE_MARK: u32 = 0x7377_6e73;
 /// Address of the mesh for processes of the host.

@@ -142,6 +142,7 @@ impl Pins {
             Hook::Uplink | Hook::Layer3 => self.links().join(format!("{UPLINK}{ifname}")),
             Hook::UplinkEgress => self.links().join("egress").join(format!("{UPLINK}{ifname}")),
             Hook::Loopback => self.links().join("loopback").join(ifname),
+            Hook::LoopbackEgress => self.links().join("loopback").join(format!("{ifname}-egress")),
             Hook::TaskEgress | Hook::AfterSendQueue | Hook::AfterReceiveQueue => {
                 self.links().join(BANDWIDTH).join(ifname)
             }

@@ -73,6 +73,8 @@ pub enum Hook {
     Resolver,
     /// Egress of a device with `Uplink` or `Layer3`.
     UplinkEgress,
+    /// Egress of `lo`, on a host whose input rules decide on clients.
+    LoopbackEgress,
     /// Egress of a host side whose task has a limit for receiving.
     TaskEgress,
     /// Device at which frames arrive after a task's queue for sending (`swn-rx…`).
@@ -93,13 +95,14 @@ impl Hook {
         Self::Loopback,
         Self::Resolver,
         Self::UplinkEgress,
+        Self::LoopbackEgress,
         Self::TaskEgress,
         Self::AfterSendQueue,
         Self::AfterReceiveQueue,
     ];
 
     pub(crate) const fn is_egress(self) -> bool {
-        matches!(self, Self::UplinkEgress | Self::TaskEgress)
+        matches!(self, Self::UplinkEgress | Self::LoopbackEgress | Self::TaskEgress)
     }
 
     /// Returns the program's name in the object and in the kernel.
@@ -115,6 +118,7 @@ impl Hook {
             Self::Loopback => "sn_from_lo",
             Self::Resolver => "sn_from_dns",
             Self::UplinkEgress => "sn_to_uplink",
+            Self::LoopbackEgress => "sn_to_lo",
             Self::TaskEgress => "sn_to_task",
             Self::AfterSendQueue => "sn_after_send",
             Self::AfterReceiveQueue => "sn_after_recv",

@@ -25,6 +25,7 @@ use crate::firewall::write::nft_ports::ServedPort;
 use crate::firewall::write::nft_rules::TABLE;
 use crate::netlink::diag_message::TCP;
 use crate::netlink::family::Family;
+use crate::netlink::link::is_engine_bridge;
 use crate::netlink::snapshot::Snapshot;
 use crate::netlink::{Netlink, NetlinkError, sysctl};
 
@@ -32,6 +33,7 @@ use crate::netlink::{Netlink, NetlinkError, sysctl};
 const PORTS_MAX: usize = 256;
 const NAMED_MAX: usize = 8;
 const HTTPS: u16 = 443;
+const NO_CLIENTS: &str = "clients cannot reach the published ports on this node";
 pub(super) const EGRESS_REMEDY: &str = "unless that is intended, accept packets from the interfaces swg*, and their replies, in that chain";
 pub(super) const PORT_REMEDY: &str =
     "unless that is intended, accept them in that chain; with nft: ct status dnat accept";
@@ -117,7 +119,7 @@ impl HostFirewall {
         client: Ipv4Addr,
         to: SocketAddrV4,
     ) -> Option<Verdict> {
-        maps.get::<Conf>(&0).ok()?.filter(|conf| conf.netfilter & abi::NETFILTER_IPV4 != 0)?;
+        let conf = maps.get::<Conf>(&0).ok()??;
         let key =
             PortKey { addr: Be32::new(*to.ip()), port: Be16::new(to.port()), proto: TCP, pad: 0 };
         let port = served_ports::translated(to.port(), &served_ports::find(maps, key)?);
@@ -126,13 +128,32 @@ impl HostFirewall {
         let interface = interface.unwrap_or_default();
         let client = Some(client.into());
         let call = Incoming { interface, client, protocol: Protocol::Tcp, to: to.into() };
-        Some(match call.at_service(&self.rules, port) {
+        let input = (conf.netfilter & abi::INPUT_IPV4 != 0 && !is_engine_bridge(interface))
+            .then(|| self.as_seen_by_input_rules(call).at_input(&self.rules));
+        if conf.netfilter & abi::NETFILTER_IPV4 == 0 {
+            return input;
+        }
+        let verdict = call.at_service(&self.rules, port).max(input.unwrap_or(Verdict::Accept));
+        Some(match verdict {
             Verdict::Accept if route.is_none() => Verdict::Drop(
                 "the routing table, which has no route back to the client,".to_owned(),
             ),
             Verdict::Accept => self.tc_verdict(interface),
             verdict @ (Verdict::Unknown(_) | Verdict::Drop(_)) => verdict,
         })
+    }
+
+    /// Replaces a floating address that the host does not have, as swarmnet's nft table does.
+    pub fn as_seen_by_input_rules<'a>(&self, mut call: Incoming<'a>) -> Incoming<'a> {
+        let own =
+            self.addresses.iter().filter(|(address, _)| address.is_ipv4() == call.to.is_ipv4());
+        let stand_in = own.clone().find(|(_, name)| name == call.interface).or(own.clone().next());
+        if let Some((address, _)) =
+            stand_in.filter(|_| own.clone().all(|(address, _)| *address != call.to.ip()))
+        {
+            call.to.set_ip(*address);
+        }
+        call
     }
 
     /// Returns the verdict of an uplink's tc filters on an IPv4 packet. Only the kernel evaluates them.
@@ -185,6 +206,11 @@ impl HostFirewall {
         for family in self.families().filter(|family| filters(*family)) {
             findings.extend(self.broken_path(family, host));
             findings.extend(self.closed_ports(&ports, family, host));
+        }
+        let checks_input =
+            |family: Family| netfilter & family.pick(abi::INPUT_IPV4, abi::INPUT_IPV6) != 0;
+        for family in self.families().filter(|family| checks_input(*family) && !filters(*family)) {
+            findings.extend(self.missing_table(family, host));
         }
         if filters(Family::Ipv4) {
             findings.extend(self.open_by_ipv6(&ports, filters(Family::Ipv6), host));
@@ -286,28 +312,28 @@ impl HostFirewall {
     /// Names what the way through netfilter lacks on swarmnet's side.
     fn broken_path(&self, family: Family, host: &str) -> Option<Finding> {
         let forwards = family.pick(sysctl::is_forwarding(), sysctl::is_forwarding6());
+        if forwards.is_ok_and(|is_on| !is_on) {
+            let what = format!("the node does not forward {family} packets");
+            let remedy = "start the Docker Engine, or: swarmnet enable-forwarding";
+            return Some(Finding::fault(
+                FindingCode::ForwardingBroken,
+                host,
+                what,
+                NO_CLIENTS,
+                remedy,
+            ));
+        }
+        self.missing_table(family, host)
+    }
+
+    fn missing_table(&self, family: Family, host: &str) -> Option<Finding> {
         let has_table =
             self.rules.tables.iter().any(|table| table.name == TABLE && table.sees(family));
-        let (what, remedy) = if forwards.is_ok_and(|is_on| !is_on) {
-            (
-                format!("the node does not forward {family} packets"),
-                "start the Docker Engine, or: swarmnet enable-forwarding",
-            )
-        } else if !has_table && self.rules.unread.is_none() {
-            (
-                format!("swarmnet's nft table for {family} is missing"),
-                "check the log: journalctl -u swarmnet",
-            )
-        } else {
-            return None;
-        };
-        Some(Finding::fault(
-            FindingCode::ForwardingBroken,
-            host,
-            what,
-            "clients cannot reach the published ports on this node",
-            remedy,
-        ))
+        (!has_table && self.rules.unread.is_none()).then(|| {
+            let what = format!("swarmnet's nft table for {family} is missing");
+            let remedy = "check the log: journalctl -u swarmnet";
+            Finding::fault(FindingCode::ForwardingBroken, host, what, NO_CLIENTS, remedy)
+        })
     }
 
     /// Returns the best verdict on a client of a port, over the addresses of the host.

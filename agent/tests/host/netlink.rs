@@ -200,6 +200,8 @@ pub(crate) fn table() -> TableSpec {
         vxlan_port: 4789,
         published: [published_at(40_000)].into(),
         filtered: Vec::new(),
+        input_families: Vec::new(),
+        stand_ins_for_floating: Vec::new(),
         outer_bridges: ["br0".to_owned()].into(),
         node_bridges: ["br0".to_owned()].into(),
         has_bridge_ports: false,

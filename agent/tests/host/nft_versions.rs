@@ -52,6 +52,10 @@ fn with_every_rule() -> TableSpec {
             .into(),
         published,
         filtered,
+        input_families: Family::BOTH.into(),
+        stand_ins_for_floating: ["192.0.2.1", "2001:db8::1"]
+            .map(|address| (address.parse().unwrap(), "eth0".to_owned()))
+            .into(),
         has_foreign_dnat: true,
         forwards_ipv6: true,
         ipv6_underlay: true,

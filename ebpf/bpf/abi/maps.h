@@ -177,6 +177,20 @@ struct {
 	__type(value, struct flow_debts);
 } bulk_flows SEC(".maps");
 
+struct last_hop {
+	__u64 mac;
+	__u32 ifindex;
+	__u32 pad;
+};
+
+/* by client: where its packet came from, while the input rules judge it (lib/input_rules.h); each daemon has its own */
+struct {
+	__uint(type, LRU);
+	__uint(max_entries, 1024);
+	__type(key, __be32);
+	__type(value, struct last_hop);
+} last_hops SEC(".maps");
+
 /* names of small tables, one for every INSERTS_PER_REPORT inserts; each daemon has its own */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);

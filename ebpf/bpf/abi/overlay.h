@@ -30,6 +30,7 @@ enum iface_flag {
 	IFACE_LOCAL = 32,     /* uplink: a bridge of this host by which no other node is reached */
 	IFACE_IPV6 = 64,      /* gateway with a way out by IPv6 */
 	IFACE_ROUTER = 128,   /* attachment of a container with NET_ADMIN */
+	IFACE_CONTAINERS = 8192, /* uplink: a bridge of the engine, whose clients skip the input rules */
 	IFACE_SOURCE4 = 16384, /* gateway of a container with its own IPv4 source address */
 	IFACE_SOURCE6 = 32768, /* the same for IPv6 */
 };
@@ -50,6 +51,8 @@ enum vni_flag {
 enum netfilter_family {
 	NETFILTER_IPV4 = 1,
 	NETFILTER_IPV6 = 2,
+	INPUT_IPV4 = 4, /* their first packets pass the input rules */
+	INPUT_IPV6 = 8,
 };
 
 struct conf {

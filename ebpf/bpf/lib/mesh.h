@@ -10,6 +10,7 @@
 #include "lib/admission.h"
 #include "lib/ipv6/client_ip_option.h"
 #include "lib/host_sockets.h"
+#include "lib/input_rules.h"
 #include "lib/mss.h"
 #include "lib/netfilter.h"
 #include "lib/vip.h"
@@ -182,6 +183,9 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	use = v ? ct_usable(&k, v, p) : RESELECT;
 	if (use == RESET)
 		return DROP_ENDPOINT_GONE;
+	if (is_external_ipv4(e) && !p->err && has_input_rules(skb, INPUT_IPV4) &&
+	    (use == RESELECT || (v && is_still_new(v, p->proto, p->tcp, p->frag))) && goes_to_input_rules(skb, p->src))
+		return PASS_ON;
 	if (use == RESELECT) {
 		if (p->err || (is_external_ipv4(e) && (is_filtered(NETFILTER_IPV4) || (!v && is_of_host(skb, p)))))
 			return PASS_ON;
@@ -232,6 +236,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	rc = entry_flow(skb, p, e, &x, &h);
 	if (rc == PASS_ON)
 		return PASS_ON;
+	end_input_check(skb);
 	if (rc == DROP_PORT_NO_BACKEND)
 		count_flow(e->service_index, 1);
 	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {

@@ -9,11 +9,11 @@ abi_enums! {
     "iface_flag" as u16 {
         IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
         IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32, IFACE_IPV6 = 64, IFACE_ROUTER = 128,
-        IFACE_SOURCE4 = 16384, IFACE_SOURCE6 = 32768,
+        IFACE_CONTAINERS = 8192, IFACE_SOURCE4 = 16384, IFACE_SOURCE6 = 32768,
     }
     "netns_flag" as u32 { NETNS_NET_ADMIN = 1, NETNS_KEEPS_VIPS = 2, }
     "ep_kind" as u8 { EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, }
-    "netfilter_family" as u16 { NETFILTER_IPV4 = 1, NETFILTER_IPV6 = 2, }
+    "netfilter_family" as u16 { NETFILTER_IPV4 = 1, NETFILTER_IPV6 = 2, INPUT_IPV4 = 4, INPUT_IPV6 = 8, }
     "vni_flag" as u32 { VNI_ENCRYPTED = 1, VNI_INTERNAL = 2, VNI_DIRECT = 4, }
 }
 
@@ -43,7 +43,8 @@ abi_structs! {
         wx_if: u32,
         /// 1 if the swarm has a floating address.
         has_floating: u16,
-        /// `NETFILTER_IPV4`, `NETFILTER_IPV6`: new clients of published ports pass the firewall.
+        /// `NETFILTER_IPV4`, `NETFILTER_IPV6`: new clients of published ports pass the forward rules.
+        /// `INPUT_IPV4`, `INPUT_IPV6`: their first packets pass the input rules.
         netfilter: u16,
         /// Key for the aliases of IPv6 clients; the same on all nodes.
         alias_key: [u64; 2],

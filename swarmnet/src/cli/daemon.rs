@@ -19,10 +19,12 @@ pub(crate) enum Encapsulation {
 /// Way of the clients of published ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Firewall {
-    /// Use the firewall if it has rules that may apply to published ports
+    /// Use the input and forward rules, if the firewall has any
     Auto,
     /// Always use the firewall
     Always,
+    /// Use only the forward rules, as Docker does
+    Forward,
     /// Bypass the firewall
     Bypass,
 }

@@ -271,6 +271,7 @@ fn firewall(args: &DaemonArgs, file: &FileOptions) -> Result<Option<FirewallMode
     Ok(is_given.then_some(match choice("firewall", args.firewall, file, Firewall::Auto)? {
         Firewall::Auto => FirewallMode::Auto,
         Firewall::Always => FirewallMode::Always,
+        Firewall::Forward => FirewallMode::Forward,
         Firewall::Bypass => FirewallMode::Bypass,
     }))
 }

@@ -44,7 +44,7 @@ pub async fn apply(
     match action {
         Action::Pair(pair) => shape_pair(kernel, *pair).await,
         Action::Conf(conf) => kernel.write::<Conf>(&Edit::Set(0, *conf)),
-        Action::AttachLoopback => attach_loopback(kernel),
+        Action::AttachLoopback(hook) => attach_loopback(kernel, *hook),
         Action::Forwarding => forward(kernel, Family::Ipv4).await,
         Action::LocalAddr(edit) => kernel.write::<LocalAddrs>(edit),
         Action::LocalAddr6(edit) => kernel.write::<LocalAddrs6>(edit),
@@ -107,8 +107,8 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
     Ok(())
 }
 
-fn attach_loopback(kernel: &Kernel) -> Result<(), ApplyError> {
-    kernel.plane.attach(Hook::Loopback, LOOPBACK, LOOPBACK_INDEX)?;
+fn attach_loopback(kernel: &Kernel, hook: Hook) -> Result<(), ApplyError> {
+    kernel.plane.attach(hook, LOOPBACK, LOOPBACK_INDEX)?;
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use ipnetwork::{IpNetwork, Ipv4Network};
 use swarmnet_ebpf::abi::{
@@ -13,6 +14,7 @@ use swarmnet_ebpf::abi::{
 };
 use swarmnet_ebpf::foreign::Obstacle;
 use swarmnet_ebpf::map::MapId;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_model::network::publish::{PublishRules, in_both};
 use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
@@ -52,7 +54,11 @@ pub fn desired(inputs: &Inputs) -> State {
     state.local_addrs = local_addrs(inputs);
     state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
     add_ports(inputs, &mut state);
-    state.has_loopback_program = state.conf.is_some() && !state.ports.is_empty();
+    if state.conf.is_some() && !state.ports.is_empty() {
+        state.loopback_hooks.push(Hook::Loopback);
+        state.loopback_hooks.extend(input_families(inputs).next().map(|_| Hook::LoopbackEgress));
+    }
+    let guests = inputs.snapshot.guest_bridges();
     let outer = inputs.snapshot.outer_bridges(source);
     let needs_egress = needs_egress_program(inputs, &state);
     for (link, hook) in uplinks(&inputs.snapshot) {
@@ -62,7 +68,11 @@ pub fn desired(inputs: &Inputs) -> State {
             state.uplinks.insert(link.index, Uplink { name: link.name.clone(), hook, has_egress });
         }
         let local = if is_local(inputs, link, &outer) { abi::IFACE_LOCAL } else { 0 };
-        let (mac, flags) = (link.mac, abi::IFACE_UPLINK | local);
+        let is_of_engine = link.kind == LinkKind::Bridge
+            && !outer.contains(&link.name)
+            && !guests.contains(&link.name);
+        let containers = if is_of_engine { abi::IFACE_CONTAINERS } else { 0 };
+        let (mac, flags) = (link.mac, abi::IFACE_UPLINK | local | containers);
         state.uplink_ifaces.insert(link.index, Iface { mac, flags, ..Iface::default() });
     }
     state.reserved = state.reserved.into_iter().take(RESERVED_MAX).collect();
@@ -92,6 +102,12 @@ pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
         vxlan_port: inputs.data_path_port(),
         published,
         filtered: filtered(inputs).collect(),
+        input_families: input_families(inputs).collect(),
+        stand_ins_for_floating: if has_floating(inputs) && input_families(inputs).next().is_some() {
+            outer_addresses(&inputs.snapshot)
+        } else {
+            Vec::new()
+        },
         has_foreign_dnat: may_redirect && inputs.node_rules.firewall.filters(may_redirect),
         guest_bridges: inputs.snapshot.guest_bridges(),
         has_bridge_ports: masters.any(|master| indexes.contains(&master)),
@@ -121,6 +137,39 @@ fn filtered(inputs: &Inputs) -> impl Iterator<Item = Family> {
 fn is_filtered(inputs: &Inputs, family: Family) -> bool {
     let has_datagram_ports = || published(inputs).iter().any(|(protocol, _)| *protocol != TCP);
     detours::filters_clients(&inputs.node_rules, &inputs.snapshot, family, has_datagram_ports)
+        || checks_floating_on_bridge(inputs, family)
+}
+
+/// With br_netfilter, nft sees the packets of a bridge before the programs. Only conntrack can then tell which packet
+/// for a floating address is the first, and must be sent to the input rules.
+fn checks_floating_on_bridge(inputs: &Inputs, family: Family) -> bool {
+    let snapshot = &inputs.snapshot;
+    input_families(inputs).any(|checked| checked == family)
+        && floating_addresses(inputs).any(|address| Family::of(address) == family)
+        && !(snapshot.outer_bridges(inputs.host_addr()).is_empty()
+            && snapshot.guest_bridges().is_empty())
+}
+
+/// Returns the IP versions whose new clients pass the input rules.
+fn input_families(inputs: &Inputs) -> impl Iterator<Item = Family> {
+    Family::BOTH.into_iter().filter(|family| {
+        detours::checks_input(&inputs.node_rules, *family)
+            && (*family == Family::Ipv4 || has_ipv6_address(inputs))
+    })
+}
+
+fn floating_addresses(inputs: &Inputs) -> impl Iterator<Item = IpAddr> {
+    inputs.services().flat_map(|service| service.publish.floating.iter().copied())
+}
+
+fn has_floating(inputs: &Inputs) -> bool {
+    floating_addresses(inputs).next().is_some()
+}
+
+/// True if clients can call this node over IPv6.
+fn has_ipv6_address(inputs: &Inputs) -> bool {
+    let own = outer_addresses(&inputs.snapshot).into_iter().map(|(address, _)| address);
+    own.chain(floating_addresses(inputs)).any(|address| address.is_ipv6())
 }
 
 /// True if IPv6 packets of tasks or clients pass the host's stack. Open connections need this way also
@@ -132,15 +181,7 @@ fn forwards_ipv6(inputs: &Inputs) -> bool {
         Some(_) => is_filtered || has_ports(),
         None => is_filtered && has_ports(),
     };
-    let has_address = || {
-        let floating = inputs.services().flat_map(|it| it.publish.floating.iter().copied());
-        outer_addresses(&inputs.snapshot)
-            .iter()
-            .map(|it| it.0)
-            .chain(floating)
-            .any(|it| it.is_ipv6())
-    };
-    inputs.has_ipv6_egress() || is_needed && has_address()
+    inputs.has_ipv6_egress() || is_needed && has_ipv6_address(inputs)
 }
 
 /// True if a service or this node allows IPv6 clients by their address: only then do routes count.
@@ -201,9 +242,12 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
         host_mac: host.mac,
         vxlan_port: decap_port(inputs),
         wx_if: encrypted.filter(|_| inputs.encrypts()).map_or(0, |link| link.index),
-        has_floating: inputs.services().any(|it| !it.publish.floating.is_empty()).into(),
+        has_floating: has_floating(inputs).into(),
         netfilter: filtered(inputs)
             .map(|it| it.pick(abi::NETFILTER_IPV4, abi::NETFILTER_IPV6))
+            .chain(
+                input_families(inputs).map(|family| family.pick(abi::INPUT_IPV4, abi::INPUT_IPV6)),
+            )
             .sum(),
         alias_key: ipv6::alias_key(&inputs.view),
         tunnel_port: Be16::new(inputs.data_path_port()),

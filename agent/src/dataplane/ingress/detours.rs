@@ -34,6 +34,12 @@ pub fn filters_clients(
     rules.firewall.filters(has_rules || has_filters || needs_conntrack)
 }
 
+/// True if the first packet of a new client passes the host's input rules.
+pub fn checks_input(rules: &NodeRules, family: Family) -> bool {
+    rules.firewall.obeys_input_rules()
+        && rules.firewall.filters(rules.foreign_rules.input_families.contains(&family))
+}
+
 /// True if the host's processes reach published ports without the socket hook's shortcut, so that the
 /// operator's rules see the address that was called.
 pub fn filters_processes(rules: &NodeRules) -> bool {
@@ -111,6 +117,20 @@ mod tests {
             (FirewallMode::Bypass, with_obstacle(BRIDGE_PORT, Obstacle::SharedIngress), ""),
         ] {
             assert_eq!(detours(&NodeRules { firewall, ..rules }, &host(), true), expected);
+        }
+    }
+
+    #[test]
+    fn input_rules_decide_unless_the_mode_skips_them() {
+        for (firewall, expected) in [
+            (FirewallMode::Auto, [false, true]),
+            (FirewallMode::Always, [true, true]),
+            (FirewallMode::Forward, [false, false]),
+            (FirewallMode::Bypass, [false, false]),
+        ] {
+            let mut rules = NodeRules { firewall, ..NodeRules::default() };
+            rules.foreign_rules.input_families = vec![Family::Ipv6];
+            assert_eq!(Family::BOTH.map(|family| checks_input(&rules, family)), expected);
         }
     }
 

@@ -53,6 +53,8 @@ pub const HOST_MTU: u32 = 65_535;
 pub const LOOPBACK: &str = "lo";
 /// Index of [`LOOPBACK`] in every network namespace.
 pub const LOOPBACK_INDEX: u32 = 1;
+/// Places of our programs on [`LOOPBACK`].
+pub const LOOPBACK_HOOKS: [Hook; 2] = [Hook::Loopback, Hook::LoopbackEgress];
 /// MTU of the route to the aliases of nodes: as IPv6 fragments, the packets have 1,280 bytes.
 const ALIAS_MTU: u32 = 1_252;
 
@@ -62,8 +64,8 @@ pub struct State {
     /// Node-wide settings; `None` until the devices exist.
     pub conf: Option<ConfValue>,
     pub pair: Option<Pair>,
-    /// True if [`LOOPBACK`] has our program.
-    pub has_loopback_program: bool,
+    /// Those of [`LOOPBACK_HOOKS`] that have our program.
+    pub loopback_hooks: Vec<Hook>,
     /// Uplinks with our program, by interface index.
     pub uplinks: BTreeMap<u32, Uplink>,
     /// Entries of the uplinks in map `ifaces`, by interface index.

@@ -9,7 +9,9 @@ use swarmnet_ebpf::map::{
 };
 use swarmnet_ebpf::program::Hook;
 
-use super::{HOST_DEVICE, HOST_MAC, HOST_PEER, LOOPBACK_INDEX, Pair, State, Uplink};
+use super::{
+    HOST_DEVICE, HOST_MAC, HOST_PEER, LOOPBACK_HOOKS, LOOPBACK_INDEX, Pair, State, Uplink,
+};
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::firewall::write::nft_rules::PortAddress;
 use crate::netlink::sysctl;
@@ -31,7 +33,10 @@ pub fn observe(
     Ok(State {
         conf,
         pair: pair(kernel),
-        has_loopback_program: kernel.has_program(Hook::Loopback, LOOPBACK_INDEX),
+        loopback_hooks: LOOPBACK_HOOKS
+            .into_iter()
+            .filter(|hook| kernel.has_program(*hook, LOOPBACK_INDEX))
+            .collect(),
         uplinks: uplinks(kernel),
         uplink_ifaces,
         local_addrs: kernel.maps.entries::<LocalAddrs>()?,

@@ -6,6 +6,7 @@ use std::fmt;
 use swarmnet_ebpf::abi::{
     AllowKey, Be32, Be128, ConfValue, Iface, MeshKey, MeshTarget, Port, PortKey, Prefix6Key,
 };
+use swarmnet_ebpf::program::Hook;
 
 use super::{Pair, State, Uplink};
 use crate::dataplane::map_entries::changes::Edit;
@@ -17,7 +18,7 @@ use crate::host_ports::port_owners::PortId;
 pub enum Action {
     Pair(Pair),
     Conf(ConfValue),
-    AttachLoopback,
+    AttachLoopback(Hook),
     Forwarding,
     LocalAddr(Edit<Be32, u32>),
     LocalAddr6(Edit<Be32, Be128>),
@@ -42,7 +43,7 @@ impl Action {
         match self {
             Self::Pair(_)
             | Self::Conf(_)
-            | Self::AttachLoopback
+            | Self::AttachLoopback(_)
             | Self::Forwarding
             | Self::KeepOutgoing(_)
             | Self::Hold(_)
@@ -68,7 +69,7 @@ impl fmt::Display for Action {
             Self::Conf(conf) => {
                 write!(f, "conf set {:?}", ConfValue { alias_key: [0; 2], ..*conf })
             }
-            Self::AttachLoopback => f.write_str("loopback program set"),
+            Self::AttachLoopback(hook) => write!(f, "loopback program set {}", hook.program()),
             Self::Forwarding => f.write_str("forwarding set"),
             Self::LocalAddr(edit) => write!(f, "local address {edit}"),
             Self::LocalAddr6(edit) => write!(f, "local address {edit}"),
@@ -115,10 +116,11 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     if desired.conf != observed.conf {
         actions.extend(desired.conf.map(Action::Conf));
     }
-    // The program stays when the last port has gone: open connections still need it for their resets.
-    if desired.has_loopback_program && !observed.has_loopback_program {
-        actions.push(Action::AttachLoopback);
-    }
+    // The programs stay when the last port or rule has gone: open connections still need them for their resets,
+    // and the nft table changes later.
+    let missing =
+        desired.loopback_hooks.iter().filter(|hook| !observed.loopback_hooks.contains(hook));
+    actions.extend(missing.copied().map(Action::AttachLoopback));
     if desired.forwarding && !observed.forwarding {
         actions.push(Action::Forwarding);
     }
@@ -158,7 +160,6 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
 mod tests {
     use expect_test::expect;
     use swarmnet_ebpf::abi::Be16;
-    use swarmnet_ebpf::program::Hook;
 
     use super::*;
 
@@ -170,8 +171,11 @@ mod tests {
         let mut states = Vec::new();
         for bits in 0..32_u16 {
             let bit = |n: u16| bits >> n & 1;
-            let mut state =
-                State { forwarding: true, has_loopback_program: true, ..State::default() };
+            let mut state = State {
+                forwarding: true,
+                loopback_hooks: vec![Hook::Loopback],
+                ..State::default()
+            };
             let program = bit(0) == 1;
             state.pair = Some(Pair { up: true, program, source: None, ipv6: false, alias: None });
             state.conf = Some(ConfValue { vx_if: u32::from(bit(1)), ..ConfValue::default() });
@@ -203,7 +207,7 @@ mod tests {
         match action {
             Action::Pair(pair) => state.pair = Some(pair),
             Action::Conf(conf) => state.conf = Some(conf),
-            Action::AttachLoopback => state.has_loopback_program = true,
+            Action::AttachLoopback(hook) => state.loopback_hooks.push(hook),
             Action::Forwarding => state.forwarding = true,
             Action::LocalAddr(edit) => edit.fold(&mut state.local_addrs),
             Action::LocalAddr6(edit) => edit.fold(&mut state.local_addrs6),

@@ -20,6 +20,7 @@ use crate::dataplane::config::find_cgroup2;
 use crate::firewall::program::FirewallError;
 use crate::firewall::write::nft;
 use crate::firewall::write::nft_rules::TableSpec;
+use crate::netlink::family::Family;
 use crate::netlink::link::VethEnd;
 use crate::netlink::{Netlink, NetlinkError};
 use crate::probe::frame::datagram;
@@ -109,6 +110,8 @@ pub fn try_firewall() -> Result<(), TrialError> {
         vxlan_port: DATA_PATH_PORT,
         published: Default::default(),
         filtered: Default::default(),
+        input_families: vec![Family::Ipv4],
+        stand_ins_for_floating: Default::default(),
         outer_bridges: Default::default(),
         node_bridges: Default::default(),
         has_bridge_ports: true,

@@ -9,7 +9,7 @@ use std::future::ready;
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::program::{Dataplane, Hook};
+use swarmnet_ebpf::program::Dataplane;
 
 use crate::dataplane::ingress::{self, HOST_DEVICE, HOST_PEER, firewall};
 use crate::dataplane::kernel::resolver_namespace::Namespace;
@@ -120,7 +120,9 @@ async fn detach_uplinks(
         (format!("uplink {}", uplink.name), ready(detached.map_err(ApplyError::from)))
     });
     let mut failures = try_all(detached).await;
-    let loopback = plane.detach(Hook::Loopback, ingress::LOOPBACK, ingress::LOOPBACK_INDEX);
+    let loopback = ingress::LOOPBACK_HOOKS
+        .into_iter()
+        .try_for_each(|hook| plane.detach(hook, ingress::LOOPBACK, ingress::LOOPBACK_INDEX));
     failures.extend(failure("the loopback device", loopback.map_err(ApplyError::from)));
     failures
 }

@@ -31,13 +31,24 @@ pub enum FirewallMode {
     #[default]
     Auto,
     Always,
+    /// Like `Auto`, but without the input rules, as in Docker.
+    Forward,
     Bypass,
 }
 
 impl FirewallMode {
     /// True if clients pass netfilter.
     pub fn filters(self, has_foreign_rules: bool) -> bool {
-        self == Self::Always || self == Self::Auto && has_foreign_rules
+        match self {
+            Self::Always => true,
+            Self::Auto | Self::Forward => has_foreign_rules,
+            Self::Bypass => false,
+        }
+    }
+
+    /// True if the host's input rules apply to the clients.
+    pub fn obeys_input_rules(self) -> bool {
+        matches!(self, Self::Auto | Self::Always)
     }
 }
 
@@ -46,6 +57,8 @@ impl FirewallMode {
 pub struct ForeignRules {
     /// IP versions with rules on the way of clients.
     pub families: Vec<Family>,
+    /// IP versions with rules for the packets to programs of the host.
+    pub input_families: Vec<Family>,
     /// True if there are IPv4 rules for the packets of the host's own processes.
     pub concern_processes: bool,
     /// True if NAT rules may change the destination of clients, or may have done so.
@@ -67,9 +80,20 @@ impl Ruleset {
             .any(|table| table.name == TABLE && table.chains.contains_key(REDIRECTS_CHAIN));
         ForeignRules {
             families: self.foreign_families(),
+            input_families: Family::BOTH
+                .into_iter()
+                .filter(|family| self.has_input_rules(*family))
+                .collect(),
             concern_processes: self.has_rules_in(is_local),
             may_redirect: has_redirected || self.unread.is_some() || self.has_rules_in(is_dnat),
         }
+    }
+
+    /// True if the operator has rules for the packets to programs of the host. Rules that cannot be read count.
+    pub fn has_input_rules(&self, family: Family) -> bool {
+        self.unread.is_some()
+            || self
+                .has_rules_in(|table, chain| table.sees(family) && chain.hook == Some(Hook::Input))
     }
 
     /// True if one of the selected chains has a rule of the operator, or the policy to drop.

@@ -57,6 +57,20 @@ impl<'a> Incoming<'a> {
         rules.verdict(&[Prerouting, Input], &self.packet())
     }
 
+    /// Returns the verdict of the input rules on a new client of a published port, and on its way back through `lo`.
+    /// For a floating address, `to` has the first address of the interface.
+    pub fn at_input(&self, rules: &Ruleset) -> Verdict {
+        let packet = self.packet();
+        let from = End { interface: Some("lo"), ..packet.from };
+        let to = End { interface: Some("lo"), ..packet.to };
+        let verdict = self.at_host(rules);
+        match rules.verdict(&[Output], &Packet { from, to, ..packet }) {
+            dropped @ Verdict::Drop(_) => verdict.max(dropped),
+            // Output rules with unknown matches are about local processes.
+            Verdict::Accept | Verdict::Unknown(_) => verdict,
+        }
+    }
+
     /// Returns the verdict if swarmnet publishes the port; `port` is its number after the DNAT.
     pub fn at_service(&self, rules: &Ruleset, port: u16) -> Verdict {
         self.translated(rules, service_end(Family::of(self.to.ip()), port))

@@ -11,6 +11,7 @@ pub mod engine_resolver;
 pub mod forwarding;
 pub mod iptables;
 pub mod nft;
+pub mod nft_input;
 pub mod nft_ports;
 pub mod nft_rules;
 pub mod nft_sources;

@@ -14,6 +14,7 @@ use swarmnet_ebpf::abi::{
 };
 use swarmnet_model::Protocol;
 
+use super::nft_input::INPUT_RULES_FIRST;
 use super::nft_table::{Chain, PortSet, port_values, set_of};
 use crate::netlink::family::Family;
 
@@ -42,6 +43,8 @@ pub(super) struct PortRules<'a> {
     pub(super) ports: &'a BTreeSet<ServedPort>,
     /// True if all new clients pass netfilter.
     pub(super) is_filtered: bool,
+    /// True if new clients pass the input rules first.
+    pub(super) checks_input: bool,
     /// True if the operator's rules may redirect clients, or have done so.
     pub(super) has_redirects: bool,
     /// True if the host has IPsec policies; a kernel without IPsec refuses the match.
@@ -172,7 +175,8 @@ impl PortRules<'_> {
     pub(super) fn input(self) -> Vec<String> {
         let drops = self.for_clients("iifname != \"lo\" meta pkttype host", "drop");
         // Connections of the host itself may be older than the published port.
-        let own = (!drops.is_empty()).then(|| "ct state established accept".to_owned());
+        let states = if self.checks_input { "established,new" } else { "established" };
+        let own = (!drops.is_empty()).then(|| format!("ct state {states} accept"));
         own.into_iter().chain(drops).collect()
     }
 
@@ -217,7 +221,7 @@ impl PortRules<'_> {
     }
 
     /// Returns rules with a verdict for the packets to served ports that match `condition`.
-    fn for_clients(self, condition: &str, verdict: &str) -> Vec<String> {
+    pub(super) fn for_clients(self, condition: &str, verdict: &str) -> Vec<String> {
         let mut rules = Vec::new();
         for protocol in PROTOCOLS {
             rules.extend(self.at_addresses(protocol, true).map(|it| format!("{it} return")));
@@ -235,7 +239,8 @@ impl PortRules<'_> {
         // A program that listens by IPv6 had the port first, and keeps its clients.
         let listener =
             is_ipv6.then(|| "fib daddr type local socket transparent 0 return".to_owned());
-        let mut rules = Vec::from_iter(listener);
+        let mut rules = Vec::from_iter(self.checks_input.then(|| INPUT_RULES_FIRST.to_owned()));
+        rules.extend(listener);
         for ports in PROTOCOLS.map(|it| self.at_ports(it, |it| it.has_allow_list)).iter().flatten()
         {
             // On the fast path, the host's stack refuses IPv6 clients that are not allowed.

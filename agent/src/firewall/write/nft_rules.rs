@@ -11,11 +11,12 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, NEXT_HOP};
 
+use super::nft_input::InputRules;
 use super::nft_ports::{PortRules, ServedPort, dnat_address};
 use super::nft_sources::{self, Translations};
 use super::nft_table::{Chain, Table, port_values, set_of};
@@ -39,6 +40,10 @@ pub struct TableSpec {
     pub published: BTreeSet<ServedPort>,
     /// IP versions whose new clients all pass netfilter.
     pub filtered: Vec<Family>,
+    /// IP versions whose new clients pass the input rules.
+    pub input_families: Vec<Family>,
+    /// Addresses of the host that the input rules see in place of a floating address, with their interfaces.
+    pub stand_ins_for_floating: Vec<(IpAddr, String)>,
     /// True if NAT rules of the operator may change the destination of clients, or have done so.
     pub has_foreign_dnat: bool,
     /// Bridges that lead to other machines; the remaining bridges connect only containers of this
@@ -86,8 +91,12 @@ impl Display for PortAddress {
 impl TableSpec {
     /// Returns the families that need a table.
     pub fn families(&self) -> impl Iterator<Item = Family> + use<> {
-        let has_ipv6 = self.forwards_ipv6 || self.ipv6_underlay;
+        let has_ipv6 = self.has_ipv6_ports() || self.ipv6_underlay;
         std::iter::once(Family::Ipv4).chain(has_ipv6.then_some(Family::Ipv6))
+    }
+
+    fn has_ipv6_ports(&self) -> bool {
+        self.forwards_ipv6 || self.input_families.contains(&Family::Ipv6)
     }
 
     fn port_rules(&self, family: Family) -> PortRules<'_> {
@@ -97,6 +106,7 @@ impl TableSpec {
             family,
             ports: &self.published,
             is_filtered,
+            checks_input: self.input_families.contains(&family),
             has_redirects,
             has_ipsec: self.protected,
         }
@@ -107,6 +117,8 @@ impl TableSpec {
         if self.forwards_ipv6 {
             let outside = format!("ip6 saddr {GATEWAYS6}/{GATEWAYS6_PREFIX} iifname \"swn-host\"");
             chains.extend([masquerading(&[outside]), self.isolation(Family::Ipv6)]);
+        }
+        if self.has_ipv6_ports() {
             chains.extend(self.port_rules(Family::Ipv6).chains(&self.engine_bridges("iif")));
             chains.extend(self.port_rules(Family::Ipv6).chains_of_redirects());
         }
@@ -131,7 +143,7 @@ impl TableSpec {
         let [mut published, clients, mut addresses, restoration] =
             ports.chains(&self.engine_bridges("iif"));
         let has_raw_chains = ports.has_clients() || self.is_conntrack_busy;
-        let has_input = has_raw_chains || self.has_bridge_ports;
+        let has_input = has_raw_chains || self.has_bridge_ports || ports.checks_input;
         published.rules.splice(..0, self.before_clients(has_input));
         addresses.rules.insert(0, self.return_of_others());
         // Other nodes know a VXLAN frame by its source: masquerading must neither change that of this
@@ -233,8 +245,14 @@ impl TableSpec {
 
     pub(super) fn table(&self, family: Family) -> Table {
         let mut chains = if family == Family::Ipv4 { self.chains4() } else { self.chains6() };
+        let ports = self.port_rules(family);
+        if ports.checks_input {
+            let of_containers = &self.engine_bridges("iif");
+            let stand_ins = &self.stand_ins_for_floating;
+            chains.extend(InputRules { ports, of_containers, stand_ins }.chains());
+        }
         chains.extend(nft_sources::chains(&self.sources, family, self.vxlan_port));
-        Table { family, name: TABLE, sets: self.port_rules(family).sets(), chains }
+        Table { family, name: TABLE, sets: ports.sets(), chains }
     }
 }
 
@@ -296,6 +314,8 @@ mod tests {
             vxlan_port: 4789,
             published: published.iter().map(|port| tcp(*port)).collect(),
             filtered: Vec::new(),
+            input_families: Vec::new(),
+            stand_ins_for_floating: Vec::new(),
             outer_bridges: BTreeSet::new(),
             node_bridges: BTreeSet::new(),
             has_bridge_ports: false,

@@ -7,6 +7,7 @@
 #define SWN_INGRESS6_H
 
 #include "lib/floating/address.h"
+#include "lib/input_rules.h"
 #include "lib/ipv6/listeners.h"
 #include "lib/netfilter.h"
 
@@ -85,15 +86,18 @@ static __noinline int is_for_stack6(struct __sk_buff *skb, const struct pkt6 *p,
 {
 	struct ct_val *flow = ct_find(k);
 
-	if (flow && stays_with_flow(flow, p->proto, p->tcp)) {
-		if (flow->flags & CT_NETFILTER) {
-			/* for the next holder of a floating address */
-			bpf_skb_load_bytes(skb, offsetof(struct ether, src), flow->mac, sizeof(flow->mac));
-			return 1;
-		}
-		if (!(p->tcp & TCP_SYN))
-			return 0;
+	if (flow && !stays_with_flow(flow, p->proto, p->tcp))
+		flow = 0;
+	if (flow && flow->flags & CT_NETFILTER) {
+		/* for the next holder of a floating address */
+		bpf_skb_load_bytes(skb, offsetof(struct ether, src), flow->mac, sizeof(flow->mac));
+		return 1;
 	}
+	if (has_input_rules(skb, INPUT_IPV6) && (!flow || is_still_new(flow, p->proto, p->tcp, p->fragment.offset)) &&
+	    goes_to_input_rules(skb, last_hop_key6(&p->ip.src)))
+		return 1;
+	if (flow && !(p->tcp & TCP_SYN))
+		return 0;
 	return is_filtered(NETFILTER_IPV6) || is_from_ipsec(skb) || track_of_stack(k, p->tcp, 0) ||
 	       (!is_floating(&k->dst) && has_socket6(skb, p));
 }

@@ -97,7 +97,7 @@ fn place(random: &mut Random) -> At {
         Hook::Task => on(hook, random.one(&[T, T, T, B, B, T2, TG, 99])),
         Hook::Gateway => on(hook, random.one(&[TG, BG, TG, BG, TG, BG, TG, BG, T, 99])),
         Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => on(hook, UP),
-        Hook::HostPair | Hook::Loopback => on(hook, HOSTP),
+        Hook::HostPair | Hook::Loopback | Hook::LoopbackEgress => on(hook, HOSTP),
         Hook::Resolver => on(hook, RESOLVER_IF),
         Hook::TaskEgress | Hook::AfterSendQueue | Hook::AfterReceiveQueue => unreachable!(),
         Hook::Tunnel => At {
@@ -125,7 +125,7 @@ fn tuple(random: &mut Random, at: &At) -> Tuple {
             random.one(&[NODE_AT, NEXT_HOP_AT, CLIENTS[0], CLIENTS[2], STAND_IN_AT]),
         ),
         Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => (random.one(&CLIENTS), NODE_AT),
-        Hook::HostPair | Hook::Loopback => (NODE_AT, MESH_SELF_AT),
+        Hook::HostPair | Hook::Loopback | Hook::LoopbackEgress => (NODE_AT, MESH_SELF_AT),
         Hook::Resolver => (RESOLVER_AT, DNS_CLIENTS_AT + random.one(&[1, 3, 5, 2])),
         Hook::Tunnel if at.vni == VNI_MESH_FWD => (random.one(&CLIENTS), random.one(&GATEWAYS)),
         Hook::Tunnel if at.vni == VNI_MESH_RET => (random.one(&GATEWAYS), random.one(&CLIENTS)),
@@ -151,6 +151,7 @@ fn tuple(random: &mut Random, at: &At) -> Tuple {
         | Hook::UplinkEgress
         | Hook::HostPair
         | Hook::Loopback
+        | Hook::LoopbackEgress
         | Hook::Task
         | Hook::Gateway
         | Hook::Tunnel
@@ -335,7 +336,7 @@ pub(crate) fn next(random: &mut Random, flows: &Flows) -> (At, TestFrame) {
         Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => {
             (CLIENT_MAC, if random.percent(98) { [0; 6] } else { VMAC })
         }
-        Hook::HostPair | Hook::Loopback => (HOST_MAC, VMAC),
+        Hook::HostPair | Hook::Loopback | Hook::LoopbackEgress => (HOST_MAC, VMAC),
         Hook::Resolver => (task_mac(RESOLVER), VMAC),
         Hook::Tunnel => (VMAC, [2; 6]),
         Hook::TaskEgress | Hook::AfterSendQueue | Hook::AfterReceiveQueue => unreachable!(),

@@ -117,7 +117,11 @@ fn expected(model: &mut Model, at: &At, arrival: &TestFrame) -> Verdict {
         Hook::Uplink | Hook::Layer3 => model.uplink(&frame),
         Hook::UplinkEgress => Verdict::pass(),
         Hook::HostPair => model.host(&frame),
-        Hook::Loopback | Hook::TaskEgress | Hook::AfterSendQueue | Hook::AfterReceiveQueue => {
+        Hook::Loopback
+        | Hook::LoopbackEgress
+        | Hook::TaskEgress
+        | Hook::AfterSendQueue
+        | Hook::AfterReceiveQueue => {
             unreachable!("no frames are generated for lo and for queues")
         }
         Hook::Resolver => Model::resolver(&frame),
