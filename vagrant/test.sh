@@ -334,30 +334,9 @@ wait_for "docker commands reach the engine" reaches_engine node01
 on node01 sed -i '$d' /etc/swarmnet/swarmnet.toml
 wait_for "docker commands reach swarmnet again" reaches_swarmnet node01
 
-printf '\n== ufw lets the servers reach each other, as the documentation says\n'
-open_ports=$(block docs/concepts/firewall.md "ufw allow proto tcp from 10.0.0.0/24 to any port 2377")
-for host in master node01; do # node02 is to be as before: ufw leaves its chains
-    reads "$host" "${open_ports//10.0.0./10.20.20.}"
-    on "$host" ufw allow from 10.20.20.1 # this test comes from there, by ssh
-    reads "$host" "ufw --force enable; systemctl restart swarmnet"
-done
-wait_for "three nodes are ready" three_ready
-wait_for "every node answers" all_answer
-on master swarmnet connectivity test
-for host in master node01; do on "$host" ufw disable; done
-
-printf '\n== firewalld, with the network card in another zone, lets containers reach the outside\n'
-on node01 apt-get install --yes --no-install-recommends --no-download firewalld
-on node01 firewall-cmd --zone=external --change-interface=eth1
-on node01 firewall-cmd --zone=external --add-port=2377/tcp --add-port=4789/udp
-user master 'docker network create --driver overlay calls'
-user master 'docker service create --quiet --name caller --mode global --network calls page'
-calls_out() { on node01 docker exec "$(on node01 docker ps --quiet --filter name=caller)" /bin/busybox ping -c 1 -W 3 10.20.20.1; }
-wait_for "a container reaches the outside" calls_out
-on node01 systemctl stop firewalld
-user master 'docker service rm caller'
-wait_for "the container of the service is gone" is_gone caller
-user master 'docker network rm calls'
+# shellcheck source=firewalls.sh
+source vagrant/firewalls.sh
+test_firewalls
 
 is_as_before() { # host
     diff "$DISKS/$1.traces" <(traces "$1") || { echo "something is left, or was taken away" >&2; exit 1; }

@@ -1,9 +1,9 @@
-//! Path `netfilter`, and connections that leave the node from a published port.
+//! Paths `netfilter` and `input`, and connections that leave the node from a published port.
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
 
-use crate::world::World;
+use crate::world::{UP, World};
 
 fn filter(world: &World, netfilter: u16) {
     let conf = world.maps.get::<Conf>(&0).unwrap().unwrap();
@@ -68,6 +68,30 @@ fn a_flow_keeps_its_path_when_new_clients_get_the_other() {
     filter(&world, NETFILTER_IPV4);
     world.check(
         "up: tcp 10.20.20.50:4001 > 10.20.20.100:30000 A => peer bg: tcp 10.20.20.50:4001 > 172.31.0.4:80 A ttl=63",
+    );
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn only_new_clients_go_to_the_input_rules() {
+    let world = World::new();
+    world.mesh_to(&[51]);
+    world.step("up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S");
+    filter(&world, INPUT_IPV4);
+    world.check(
+        "
+        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 A => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 A ttl=63
+        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => pass
+        up: tcp 10.20.20.50:4001 > 10.20.20.100:30000 S => pass
+        up: tcp 10.20.20.50:4002 > 10.20.20.100:30000 A => pass
+        up: udp 10.20.20.50:4000 > 10.20.20.100:30000 => pass
+        ",
+    );
+    let uplink = world.maps.get::<Ifaces>(&UP).unwrap().unwrap();
+    let bridge = Iface { flags: uplink.flags | IFACE_CONTAINERS, ..uplink };
+    world.maps.set::<Ifaces>(&UP, &bridge).unwrap();
+    world.check(
+        "up: tcp 10.20.20.50:4001 > 10.20.20.100:30000 S => peer bg: tcp 10.20.20.50:4001 > 172.31.0.4:80 S ttl=63",
     );
 }
 

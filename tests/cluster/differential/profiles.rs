@@ -26,6 +26,10 @@ pub(super) fn run(pair: &mut Pair) {
     let folders = [("bookworm", "ufw"), ("trixie", "fail2ban"), ("trixie", "docker-compose")]
         .map(|(release, package)| packages::unpacked(release, package));
     let script = format!("PACKAGES={} sh -e {SCRIPT}", folders[0].parent().unwrap().display());
+    // Docker ignores the input rules.
+    let [_, swarmnet] = &pair.swarms;
+    swarmnet.0.set_options("master", "firewall = \"forward\"");
+    pair.await_state(|swarm| swarm.sh("docker node ls").ok());
     let options =
         "--network front --constraint node.role==manager -p mode=host,published=8081,target=80";
     pair.prepare(&format!("{CREATE} --name web {options} whoami"));

@@ -3,6 +3,7 @@
 pub(crate) mod bans;
 pub(crate) mod diagnosis;
 pub(crate) mod hooks;
+pub(crate) mod input;
 pub(crate) mod nat;
 pub(crate) mod ports;
 pub(crate) mod tc;
@@ -29,6 +30,9 @@ pub(crate) const CASES: &[Case] = &[
     full("firewall_ports_look_as_under_docker", Destructive(ports::look_as_under_docker)),
     full("firewall_ports_outlive_faults_of_the_node", Destructive(ports::outlive_faults_of_the_node)),
     full("firewall_ports_may_be_a_long_range", Destructive(ports::may_be_a_long_range)).alone(),
+    full("firewall_input_ufw_decides_on_the_fast_path", Destructive(input::ufw_decides_on_the_fast_path)),
+    full("firewall_input_ufw_decides_before_the_forward_rules", Destructive(input::ufw_decides_before_the_forward_rules)),
+    full("firewall_input_rules_see_each_client_once_on_its_interface", Destructive(input::rules_see_each_client_once_on_its_interface)),
     full("firewall_hooks_follow_the_state_of_the_node", OwnLab(hooks::follow_the_state_of_the_node)),
     full("firewall_hooks_keep_the_source_of_the_tunnel", OwnLab(hooks::keep_the_source_of_the_tunnel)),
     full("firewall_hooks_guard_the_tunnel_before_a_bridge_port_is_seen", OwnLab(hooks::guard_the_tunnel_before_a_bridge_port_is_seen)),
