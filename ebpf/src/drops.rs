@@ -105,8 +105,8 @@ pub const REASONS: &[Reason] = &[
     reason(
         14,
         "PORT_NO_BACKEND",
-        "a published port has no running, healthy task",
-        "`docker service ps` shows why no task runs",
+        "a published port has no running, healthy task of a version that publishes it",
+        "`docker service ps` shows why no such task runs",
     ),
     reason(15, "CT_FULL", "the flow table refused an entry", "raise the size of map `ct_open`"),
     reason(

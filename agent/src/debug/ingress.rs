@@ -131,7 +131,7 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
     for (key, port) in entries.into_iter().filter(|(_, port)| port.flags & PORT_OF_HOST == 0) {
         let service = evidence.maps.get::<Svc>(&port.service_index)?.unwrap_or_default();
         let (name, mode) = match keys.get(&port.service_index) {
-            Some(ServiceKey::Vip(id, _) | ServiceKey::Mesh(id)) => {
+            Some(ServiceKey::Vip(id, _) | ServiceKey::Mesh(id) | ServiceKey::Version(id, _)) => {
                 (evidence.service_name(id), "ingress")
             }
             Some(ServiceKey::Host(task)) => (evidence.task_name(task), "host"),
@@ -162,7 +162,7 @@ fn owned(evidence: &Evidence, owner: &Owner) -> IngressPort {
         (port.protocol.number(), port.published_port) == (owner.protocol, owner.port)
     };
     let mut of_services = services(&evidence.view).flat_map(|service| {
-        let port = service.ports.iter().find(is_it);
+        let port = service.mesh_ports().map(|(_, port)| port).find(is_it);
         port.map(|port| (service.name.clone(), port.target_port))
     });
     let (service, target) = of_services.next().unwrap_or_default();

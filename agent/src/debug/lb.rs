@@ -100,9 +100,11 @@ fn slots_wanted(entry: &ServiceEntry, backends: &[LbBackend]) -> usize {
 
 fn name(evidence: &Evidence, index: u32, key: Option<&ServiceKey>) -> String {
     match key {
-        Some(ServiceKey::Vip(service, _) | ServiceKey::Mesh(service)) => {
-            evidence.service_name(service)
-        }
+        Some(
+            ServiceKey::Vip(service, _)
+            | ServiceKey::Mesh(service)
+            | ServiceKey::Version(service, _),
+        ) => evidence.service_name(service),
         Some(ServiceKey::Host(task)) => evidence.task_name(task),
         None => format!("service {index}"),
     }
@@ -144,7 +146,7 @@ fn backends(
             Some(ServiceKey::Vip(service, _) | ServiceKey::Mesh(service)) => task
                 .and_then(|task| evidence.backend(task))
                 .is_some_and(|known| known.service_id.as_ref() == Some(service)),
-            Some(ServiceKey::Host(_)) | None => false,
+            Some(ServiceKey::Version(..) | ServiceKey::Host(_)) | None => false,
         };
         if share == 0 && !(ours && backend.vni == entry.vni) {
             continue;

@@ -40,9 +40,10 @@ pub fn load(bpffs: &Path, state_dir: &Path) -> Result<Load, DebugError> {
     let mut services: BTreeMap<String, Asked> = BTreeMap::new();
     for (index, key) in evidence.service_keys() {
         let name = match key {
-            ServiceKey::Vip(service, _) | ServiceKey::Mesh(service) => {
-                evidence.service_name(service)
-            }
+            // A version's figures end with its update. Without them, a paused update would hide all clients.
+            ServiceKey::Vip(service, _)
+            | ServiceKey::Mesh(service)
+            | ServiceKey::Version(service, _) => evidence.service_name(service),
             // The figures of host-mode ports end with their task, and a sum that includes them
             // would fall.
             ServiceKey::Host(_) => continue,

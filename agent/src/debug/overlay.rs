@@ -133,7 +133,9 @@ fn name(evidence: &Evidence, key: &EpKey, ep: &Ep) -> String {
             Some(ServiceKey::Vip(service, _) | ServiceKey::Mesh(service)) => {
                 evidence.service_name(service)
             }
-            Some(ServiceKey::Host(_)) | None => format!("service {}", ep.service_index),
+            Some(ServiceKey::Version(..) | ServiceKey::Host(_)) | None => {
+                format!("service {}", ep.service_index)
+            }
         },
         EP_LOCAL => {
             let local = evidence.journal.joined().find(|(_, endpoint)| {

@@ -45,7 +45,7 @@ fn visits(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
     for (index, key) in evidence.service_keys() {
         let to = match key {
             ServiceKey::Vip(..) => continue,
-            ServiceKey::Mesh(service) => {
+            ServiceKey::Mesh(service) | ServiceKey::Version(service, _) => {
                 let name = evidence.service_name(service);
                 Party { name: name.clone(), service: Some(name) }
             }
@@ -57,7 +57,7 @@ fn visits(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
             }
         };
         let stat = evidence.maps.svc_stat(index)?;
-        let why = if stat.refused > 0 { "the service has no available container" } else { "" };
+        let why = if stat.refused > 0 { "no container is available for the port" } else { "" };
         found.push(Traffic {
             counted_by: format!("service {index}"),
             from: Party::outside(),

@@ -15,6 +15,7 @@
 pub mod node_backends;
 mod peers;
 pub mod plan;
+mod port_versions;
 mod publish;
 pub(crate) mod registry_logins;
 pub mod views;

@@ -16,6 +16,7 @@ use swarmnet_model::{
     Task, TaskReason, TaskState, policy,
 };
 
+use super::port_versions;
 use crate::discovery::registry_logins::RegistryLogins;
 
 /// Length of a short container id, by which users and the engine name the container.
@@ -100,19 +101,16 @@ fn backend(
     networks: &BTreeSet<NetworkId>,
     scope: EncryptionScope,
 ) -> Option<Item> {
-    // A global task names a node before the task has addresses.
-    if task.status.state.is_terminal()
-        || task.status.state < TaskState::Assigned
-        || is_given_up(tables, task)
-    {
+    if !is_backend(tables, task) {
         return None;
     }
     let attachments: Vec<_> =
         task.attachments.iter().filter(|a| networks.contains(&a.network_id)).cloned().collect();
-    let published = || tables.services.get(&task.service_id).is_some_and(|s| publishes(s));
-    if attachments.is_empty() && !published() {
+    let service = tables.services.get(&task.service_id);
+    if attachments.is_empty() && !service.is_some_and(|service| publishes(service)) {
         return None;
     }
+    let endpoint = service.and_then(|service| service.endpoint.as_ref());
     let encrypted = scope == EncryptionScope::AllPorts || tables.is_on_encrypted_network(task);
     Some(Item::Backend(Backend {
         task_id: task.id.clone(),
@@ -124,10 +122,19 @@ fn backend(
         attachments,
         gateway: task.status.gateway.filter(|_| !encrypted),
         encrypted_gateway: task.status.gateway.filter(|_| encrypted),
+        outdated_version: endpoint
+            .and_then(|endpoint| port_versions::outdated_version(task, endpoint)),
         lacks_listener: task.is_live() && task.status.reason == Some(TaskReason::AwaitsListener),
         limits_callers: tables.service_labels(task).options().allow.is_some(),
         stack: stack_of(tables.service_labels(task)).map(str::to_owned),
     }))
+}
+
+/// True from a task's assignment to its end. A global task names a node before the task has addresses.
+pub(super) fn is_backend(tables: &Tables, task: &Task) -> bool {
+    task.status.state >= TaskState::Assigned
+        && !task.status.state.is_terminal()
+        && !is_given_up(tables, task)
 }
 
 /// True if a task must end, and its node cannot report the end. All nodes then reset its connections. A task
@@ -202,13 +209,14 @@ fn standalone(
         attachments,
         gateway: None,
         encrypted_gateway: None,
+        outdated_version: None,
         lacks_listener: false,
         limits_callers: false,
         stack: None,
     }))
 }
 
-fn backend_state(tables: &Tables, task: &Task) -> BackendState {
+pub(super) fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let node_down = node.is_none_or(|node| node.status.is_unreachable());
     let node_stops = node.is_some_and(|node| node.is_stopping());
@@ -268,6 +276,7 @@ fn service_item(
             })
             .collect(),
         ports: endpoint.ports.iter().filter(|p| p.mode == PublishMode::Ingress).cloned().collect(),
+        versions: port_versions::of_service(tables, &service.id, endpoint),
         publish,
         floats_host_ports: floats_host_ports(service),
         vip_prefer: service.spec.options().vip_prefer.clone(),

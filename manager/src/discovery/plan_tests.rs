@@ -93,8 +93,10 @@ impl World {
             address: "10.0.1.2/24".parse().unwrap(),
         });
         let mut service = crate::world::service(id, &[]);
+        service.spec.endpoint.ports.extend(ports);
         service.endpoint = Some(ServiceEndpoint {
-            ports: ports.into_iter().collect(),
+            spec: service.spec.endpoint.clone(),
+            ports: service.spec.endpoint.ports.clone(),
             vips: vips.into_iter().collect(),
             ..ServiceEndpoint::default()
         });
@@ -123,6 +125,7 @@ impl World {
             ..testing::task(id, service)
         };
         task.spec.container.hostname = Some(hostname);
+        task.endpoint_spec = self.0.services[&task.service_id].spec.endpoint.clone();
         self.0.tasks.insert(task);
     }
 
@@ -204,7 +207,7 @@ fn change(world: &mut World, (what, a, b): (u8, u8, u8)) {
         1 => world.network(networks[usize::from(a % 2)], 4_097 + u32::from(b % 2)),
         2 => {
             let network = networks.get(usize::from(a % 3)).copied();
-            world.service(&service, network, (a > 3).then_some(30_000));
+            world.service(&service, network, (a > 2).then_some(30_000 + u16::from(a % 2)));
         }
         3 | 4 if world.0.services.contains_key(&ServiceId::from_text(&*service)) => {
             world.task(&task, &service, &node, states[usize::from(b) % states.len()]);

@@ -13,11 +13,11 @@ use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
     Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeReason, NodeState, NodeView,
-    Service, ServiceId, Tables, Task, TaskId, TaskState, policy,
+    Service, ServiceId, Tables, Task, TaskId, TaskState, policy, view,
 };
 
 use super::peers::{WantedFacts, peers};
-use super::plan;
+use super::{plan, port_versions};
 use crate::discovery::registry_logins::RegistryLogins;
 
 /// Networks of a node.
@@ -108,6 +108,8 @@ impl NodeViews {
         self.note_nodes(&old, &mut changed);
         self.note_networks(&old, &mut changed);
         self.note_encryption(&mut changed);
+        // Last, because it reads which backends have changed.
+        self.note_port_versions(&old, &mut changed);
         for (networks, view) in &mut self.shared {
             refresh((tables, self.scope, &self.wanted), networks, view, &changed);
         }
@@ -222,7 +224,12 @@ impl NodeViews {
             let floats = |service: Option<&Arc<Service>>| {
                 service.is_some_and(|service| service.spec.options().floating.is_some())
             };
-            if publishes(old) != publishes(new) || floats(old) != floats(new) {
+            let [old_endpoint, new_endpoint] =
+                [old, new].map(|service| Some(&service?.endpoint.as_ref()?.spec));
+            if publishes(old) != publishes(new)
+                || floats(old) != floats(new)
+                || old_endpoint != new_endpoint
+            {
                 let tasks = self.tables.tasks.of(&id).map(|task| task.id.clone());
                 changed.items.extend(tasks.map(ItemKey::Backend));
             }
@@ -351,6 +358,27 @@ impl NodeViews {
         if before != self.scope && [before, self.scope].contains(&EncryptionScope::AllPorts) {
             changed.items.extend(self.by_node.values().flatten().cloned().map(ItemKey::Backend));
         }
+    }
+
+    /// Marks the services whose changed backends decide which version a port leads to.
+    fn note_port_versions(&self, old: &Tables, changed: &mut ChangedItems) {
+        // Every view has the services that publish ports.
+        let Some(shared) = self.shared.get(&NetworkSet::new()) else { return };
+        let mut services = Vec::new();
+        for key in &changed.items {
+            let ItemKey::Backend(id) = key else { continue };
+            for task in [old.tasks.get(id), self.tables.tasks.get(id)].into_iter().flatten() {
+                let Some(item) = view::service(shared, &task.service_id) else { continue };
+                let service = self.tables.services.get(&task.service_id);
+                let endpoint = service.and_then(|service| service.endpoint.as_ref());
+                let outdated =
+                    endpoint.and_then(|endpoint| port_versions::outdated_version(task, endpoint));
+                if outdated.is_some() || !item.versions.is_empty() {
+                    services.push(ItemKey::Service(task.service_id.clone()));
+                }
+            }
+        }
+        changed.items.extend(services);
     }
 
     fn refresh_own(&mut self, node: &NodeId, tasks: &BTreeSet<TaskId>) {

@@ -8,6 +8,7 @@
 
 pub mod local_network;
 pub mod owners;
+pub mod port_versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,6 +19,7 @@ pub use imbl::ordmap::DiffItem;
 use ipnetwork::IpNetwork;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use self::port_versions::{PortVersion, VersionPorts};
 use crate::clock::Timestamp;
 use crate::defaults::DATA_PATH_PORT;
 use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
@@ -194,8 +196,11 @@ pub struct ServiceItem {
     /// also while no task runs.
     #[serde(default)]
     pub networks: Vec<ServiceNetwork>,
-    /// Published ports in ingress mode only.
+    /// Published ports in ingress mode only, with the target ports of the present spec.
     pub ports: Vec<PublishedPort>,
+    /// Those of `ports` that lead only to the tasks of one version.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub versions: Vec<VersionPorts>,
     /// Access rules for the ports, also for ports in host mode.
     #[serde(default)]
     pub publish: PublishRules,
@@ -253,6 +258,9 @@ pub struct Backend {
     /// Replaces `gateway` if the mesh must encrypt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encrypted_gateway: Option<Ipv4Addr>,
+    /// Version of a task that has asked for other ingress ports than its service has now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outdated_version: Option<PortVersion>,
     /// True while only the wait for a listener keeps the task from being active. DNS names such a task,
     /// because a program may look for its peers before it listens.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -409,6 +417,14 @@ pub fn assigned<'a>(view: &'a NodeView, id: &TaskId) -> Option<&'a AssignedTask>
 pub fn service<'a>(view: &'a NodeView, id: &ServiceId) -> Option<&'a ServiceItem> {
     match view.get(&ItemKey::Service(id.clone())) {
         Some(Item::Service(service)) => Some(service),
+        _ => None,
+    }
+}
+
+/// Returns a backend of a view.
+pub fn backend<'a>(view: &'a NodeView, id: &TaskId) -> Option<&'a Backend> {
+    match view.get(&ItemKey::Backend(id.clone())) {
+        Some(Item::Backend(backend)) => Some(backend),
         _ => None,
     }
 }

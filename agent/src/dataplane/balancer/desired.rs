@@ -116,24 +116,41 @@ fn add_vips(
     }
 }
 
+/// Adds the slots for published ports. Each version has slots of its own, so that a single write of a port changes
+/// both its tasks and its target port.
 fn add_mesh(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
     let services = (0..).zip(inputs.services());
     for (place, service) in services.filter(|(_, service)| !service.ports.is_empty()) {
-        let key = ServiceKey::Mesh(service.id.clone());
-        let Some(index) = inputs.numbers.services.get(&key) else { continue };
-        let active = &active.of(place, abi::VNI_HOST);
-        let near = near(inputs, active, service.publish.prefer.as_ref());
-        // The nodes of a zone must agree on the backend of a client.
-        let is_zone = matches!(service.publish.prefer, Some(Locality::Zone(_)));
-        let local_slots = if is_zone {
-            mesh_slots(&near)
-        } else {
-            rendezvous::slots(&near).unwrap_or_else(|| ids(&near))
-        };
-        let mesh_slots = mesh_slots(active);
-        let entry = ServiceEntry { mesh_slots, local_slots, ..ServiceEntry::default() };
-        state.services.insert(*index, entry);
+        let prefer = service.publish.prefer.as_ref();
+        let all = active.of(place, abi::VNI_HOST);
+        if let Some(index) = inputs.numbers.services.get(&ServiceKey::Mesh(service.id.clone())) {
+            state.services.insert(*index, mesh_entry(inputs, &all, prefer));
+        }
+        for group in &service.versions {
+            let key = ServiceKey::Version(service.id.clone(), group.version);
+            let Some(index) = inputs.numbers.services.get(&key) else { continue };
+            let mut members = all.clone();
+            members.retain(|member| {
+                view::backend(&inputs.view, member.task).is_some_and(|item| group.includes(item))
+            });
+            state.services.insert(*index, mesh_entry(inputs, &members, prefer));
+        }
     }
+}
+
+fn mesh_entry(
+    inputs: &Inputs,
+    active: &[ActiveBackend<'_>],
+    prefer: Option<&Locality>,
+) -> ServiceEntry {
+    let near = near(inputs, active, prefer);
+    // The nodes of a zone must agree on the backend of a client.
+    let local_slots = if matches!(prefer, Some(Locality::Zone(_))) {
+        mesh_slots(&near)
+    } else {
+        rendezvous::slots(&near).unwrap_or_else(|| ids(&near))
+    };
+    ServiceEntry { mesh_slots: mesh_slots(active), local_slots, ..ServiceEntry::default() }
 }
 
 /// Returns the backends that this node prefers. A node without the zone's label prefers none.
@@ -226,6 +243,7 @@ mod tests {
 
     use expect_test::expect;
     use swarmnet_model::network::encryption::{PublicKey, TunnelKey};
+    use swarmnet_model::view::port_versions::VersionPorts;
     use swarmnet_model::{EndpointMode, NetworkId, NodeId, NodeView, ServiceId, Vip, testing};
 
     use super::*;
@@ -338,6 +356,26 @@ mod tests {
         .assert_eq(&held(service(vec![], true), &mut numbers));
         assert!(held(service(vip(), false), &mut numbers).contains("slots=[2]"));
         assert_eq!(held(service(vec![], false), &mut numbers), "", "back to dnsrr: no leftovers");
+    }
+
+    #[test]
+    fn each_version_has_slots_with_its_own_tasks() {
+        let group = |version, is_outdated| VersionPorts { version, is_outdated, ports: Vec::new() };
+        let versions = vec![group(1, true), group(2, false), group(3, true)];
+        let updated = view::ServiceItem { versions, ..service(vec![], true) };
+        let tasks = [(4, Some(1)), (5, Some(1)), (6, None)].map(|(last, outdated_version)| {
+            let task = backend(&format!("t{last}"), last, BackendState::Active);
+            view::Backend { outdated_version, ..task }
+        });
+        expect![[r#"
+            service vip=0.0.0.0 slots=[] mesh=6
+            service vip=0.0.0.0 slots=[] mesh=4
+            service vip=0.0.0.0 slots=[] mesh=2
+            service vip=0.0.0.0 slots=[] mesh=0
+            1 172.31.240.4 mesh on node 1 active
+            2 172.31.240.5 mesh on node 1 active
+            3 172.31.240.6 mesh on node 1 active"#]]
+        .assert_eq(&holds(view(Some(updated), &tasks), &mut Numbers::default()));
     }
 
     #[test]

@@ -274,9 +274,12 @@ pub fn published(inputs: &Inputs) -> BTreeSet<PortId> {
 
 fn add_ports(inputs: &Inputs, state: &mut State) {
     for service in inputs.services() {
-        let key = ServiceKey::Mesh(service.id.clone());
-        let Some(service_index) = inputs.numbers.services.get(&key) else { continue };
-        for port in service.ports.iter().filter(|p| p.mode == PublishMode::Ingress) {
+        for (version, port) in service.mesh_ports() {
+            let key = match version {
+                Some(version) => ServiceKey::Version(service.id.clone(), version),
+                None => ServiceKey::Mesh(service.id.clone()),
+            };
+            let Some(service_index) = inputs.numbers.services.get(&key) else { continue };
             add_port(inputs, state, *service_index, port, &service.publish);
         }
     }
@@ -360,7 +363,7 @@ fn client_key(service_index: u32, clients: Ipv4Network) -> AllowKey {
 }
 
 /// Adds the target ports of local tasks: the ports that the task was made with, and the ports that
-/// its service publishes now. During an update, entry nodes use both kinds.
+/// its service publishes now. Entry nodes of the previous release use the latter for all tasks.
 fn add_mesh_targets(inputs: &Inputs, state: &mut State) {
     for (endpoint, link) in inputs.local_endpoints().filter(|(e, _)| e.is_gateway()) {
         let target = target(inputs, endpoint, link);

@@ -7,6 +7,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize, Serializer};
+use swarmnet_model::view::port_versions::PortVersion;
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
 use crate::dataplane::map_entries::sorted_map::SortedMap;
@@ -24,6 +25,8 @@ pub enum ServiceKey {
     Vip(ServiceId, NetworkId),
     /// The published ports of a service.
     Mesh(ServiceId),
+    /// The published ports that lead only to one version of a service.
+    Version(ServiceId, PortVersion),
     /// The host-mode ports of one task.
     Host(TaskId),
 }
@@ -35,6 +38,7 @@ impl From<ServiceKey> for String {
                 ["vip", service.as_str(), network.as_str()].join(" ")
             }
             ServiceKey::Mesh(service) => format!("mesh {service}"),
+            ServiceKey::Version(service, version) => format!("version {service} {version}"),
             ServiceKey::Host(task) => format!("host {task}"),
         }
     }
@@ -50,6 +54,9 @@ impl TryFrom<String> for ServiceKey {
                 Ok(Self::Vip(ServiceId::from_text(*service), NetworkId::from_text(*network)))
             }
             ["mesh", service] => Ok(Self::Mesh(ServiceId::from_text(*service))),
+            ["version", service, version] if let Ok(version) = version.parse() => {
+                Ok(Self::Version(ServiceId::from_text(*service), version))
+            }
             ["host", task] => Ok(Self::Host(TaskId::from_text(*task))),
             _ => Err(format!("{text} names no service")),
         }
@@ -401,6 +408,7 @@ mod tests {
         assign(&mut numbers, &wanted(&["s"], &["a"]));
         let vip = ServiceKey::Vip(ServiceId::from_text("s"), NetworkId::from_text("n"));
         numbers.services.insert(vip, 9);
+        numbers.services.insert(ServiceKey::Version(ServiceId::from_text("s"), u64::MAX), 10);
         let text = serde_json::to_string(&numbers).unwrap();
         assert_eq!(serde_json::from_str::<Numbers>(&text).unwrap(), numbers);
     }

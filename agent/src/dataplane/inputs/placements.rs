@@ -159,6 +159,9 @@ impl Placements {
             if !service.ports.is_empty() {
                 services.push(ServiceKey::Mesh(service.id.clone()));
             }
+            for group in &service.versions {
+                services.push(ServiceKey::Version(service.id.clone(), group.version));
+            }
         }
         let mut host_backends = Vec::new();
         for task in inputs.host_tasks() {
