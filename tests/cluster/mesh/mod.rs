@@ -11,6 +11,7 @@ pub(crate) mod local_callers;
 pub(crate) mod locality;
 pub(crate) mod neighbours;
 pub(crate) mod paths;
+pub(crate) mod port_updates;
 pub(crate) mod publish;
 pub(crate) mod uplinks;
 
@@ -53,6 +54,7 @@ pub(crate) const CASES: &[Case] = &[
     full("neighbours_cannot_speak_as_a_node", Shared(neighbours::cannot_speak_as_a_node)),
     full("flushed_firewalls_disturb_nothing", Shared(paths::flushed_firewalls_disturb_nothing)),
     full("an_unpublished_port_ends_its_connections", Shared(paths::an_unpublished_port_ends_its_connections)),
+    full("updated_ports_lead_only_to_versions_that_ask_for_them", Shared(port_updates::lead_only_to_versions_that_ask_for_them)),
     full("scaling_down_loses_no_request", Shared(paths::scaling_down_loses_no_request)),
     full("statements_of_published_ports", Shared(statements::ports::published_ports)),
     full("the_mesh_works_on_clsact", OwnLab(fallback::the_mesh_works_on_clsact)),

@@ -15,14 +15,14 @@ use swarmnet_tests::harness::floating::{choose_holder, holder};
 use crate::lab::{HOSTS, Lab, until, wait_for};
 use crate::platforms::products::swarmnet;
 
-const ADDRESS: &str = "10.20.20.200";
+pub(super) const ADDRESS: &str = "10.20.20.200";
 const ADDRESS6: &str = "fd20::200";
 const PORT: &str = "10.20.20.200:8080";
 const PORT6: &str = "[fd20::200]:8080";
 const LABEL: &str = "swarmnet.publish.floating";
 
 /// Creates the service `web`, whose tasks answer with the name of their node.
-fn create(lab: &Lab, addresses: &str, options: &str) {
+pub(super) fn create(lab: &Lab, addresses: &str, options: &str) {
     lab.create(&format!(
         "--name web -p 8080:80 --hostname {{{{.Node.Hostname}}}} {options} whoami --ipv6"
     ));
