@@ -24,6 +24,7 @@ pub mod netns;
 pub mod protocol;
 mod query;
 pub mod queue;
+mod reservation;
 pub mod route;
 pub mod rule;
 pub mod snapshot;

@@ -12,7 +12,7 @@ use rtnetlink::RouteMessageBuilder;
 use rtnetlink::packet_core::NLM_F_DUMP;
 
 use super::local_table::{self, LocalTable};
-use super::{Netlink, NetlinkError};
+use super::{Netlink, NetlinkError, reservation};
 
 /// Addresses for documentation (RFC 5737, RFC 3849), which stand for the internet in route lookups.
 const OUTSIDE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 254);
@@ -35,6 +35,8 @@ pub struct Routes {
     pub hosts: Vec<HostRoute>,
     /// Networks of all tables: a VPN often has a table of its own.
     pub networks: BTreeSet<Ipv4Network>,
+    /// Ranges that swarmnet keeps the engine from using.
+    pub reservations: BTreeSet<Ipv4Network>,
     pub local: LocalTable,
     /// Route to the internet by IPv4.
     pub outside: Option<ResolvedRoute>,
@@ -80,6 +82,7 @@ impl Netlink {
             outside: self.way_to(OUTSIDE).await.ok().flatten(),
             outside6: self.way_to(OUTSIDE6).await.ok().flatten(),
             networks: messages.iter().filter_map(read_network).collect(),
+            reservations: messages.iter().filter_map(reservation::read).collect(),
         })
     }
 

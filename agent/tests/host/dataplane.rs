@@ -202,6 +202,7 @@ async fn damage_is_repaired(plane: &DataPlane) {
     let routes = || run("ip", &["route", "show", "table", "all"]);
     let before = routes();
     run("ip", &["route", "del", "172.31.240.1/32", "table", "local"]);
+    run("ip", &["route", "del", "throw", "172.31.240.0/20", "tos", "0xfc", "scope", "link"]);
     run("ip", &["link", "set", &name, "down"]);
     let to_resolver = devices().into_iter().find(|name| name.starts_with("swd")).unwrap();
     run("ip", &["link", "del", &to_resolver]);
@@ -271,12 +272,14 @@ async fn drain_and_leave(host: &Arc<Host>, plane: &DataPlane, mut view: NodeView
     assert!(left.is_empty(), "{left:?}");
     let journal = text(&host.state().join("agent/plugin.json"));
     assert!(!journal.contains("sandbox"), "endpoints are forgotten:\n{journal}");
+    let on_link = run("ip", &["route", "show", "scope", "link"]);
+    assert!(on_link.contains("172.31.240.0/20"), "the pool stays reserved:\n{on_link}");
     let gone = Arc::clone(host);
     beside(move || gone.docker(&["network", "rm", "front.network1", "swarmnet_gateway"])).await;
     plane.remove_all().await.unwrap();
     assert!(devices().is_empty(), "{:?}", devices());
     let routes = run("ip", &["route", "show", "table", "all"]);
-    assert!(!routes.contains("169.254."), "{routes}");
+    assert!(!routes.contains("169.254.") && !routes.contains("172.31.240."), "{routes}");
     assert!(try_run("nft", &["list", "table", "ip", "swarmnet"]).is_err());
     assert!(!host.bpffs().join("swarmnet").read_dir().is_ok_and(|mut d| d.next().is_some()));
     plane.shutdown().await;

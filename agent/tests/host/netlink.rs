@@ -93,6 +93,36 @@ fn routes_and_neighbors_read_back_as_they_were_written() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn a_reservation_reads_back_and_changes_no_lookup() {
+    on_a_new_host(|_host| async {
+        let netlink = Netlink::open().unwrap();
+        netlink.add_veth(&end("wan0", 1), &end("wan1", 2), 1500).await.unwrap();
+        let ip = |line: &str| run("ip", &line.split(' ').collect::<Vec<_>>());
+        ip("link set wan1 up");
+        ip("addr add 198.51.100.1/24 dev wan0");
+        ip("route replace default via 198.51.100.2");
+        ip("route add throw 10.99.0.0/20");
+        let lookup = |tos: &str| ip(&format!("route get 172.31.240.9 tos {tos}"));
+        let lookups = || ["0x00", "0x1c", "0xfc"].map(lookup);
+        let ways = lookups();
+        let table = ip("route");
+        let networks = netlink.routes().await.unwrap().networks;
+        for pool in ["172.31.240.0/20", "172.31.240.0/20", "10.99.0.0/20"] {
+            let wanted = [pool.parse().unwrap()].into();
+            netlink.set_reservations(&wanted).await.unwrap();
+            let routes = netlink.routes().await.unwrap();
+            assert_eq!(routes.reservations, wanted);
+            assert_eq!(routes.networks, networks, "the pool does not look taken");
+            assert!(ip("route show scope link").contains(pool), "the engine sees it");
+            assert_eq!(lookups(), ways);
+        }
+        netlink.set_reservations(&[].into()).await.unwrap();
+        assert_eq!(ip("route"), table, "the operator's route stays");
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn a_full_ipv6_routing_table_does_not_slow_a_reading_of_the_host() {
     on_a_new_host(|host| async move {
         let netlink = Netlink::open().unwrap();

@@ -4,6 +4,7 @@
 //! reported and carry our name, so the next teardown finds them. Containers and the devices inside
 //! them are never touched.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::future::ready;
 use std::sync::Arc;
@@ -76,6 +77,7 @@ pub async fn remove_everything(
     failures.extend(plane.and_then(|plane| failure("pins", plane.remove())));
     failures.extend(failure("firewall", firewall::remove().await));
     failures.extend(failure("routing rules", remove_routing_rules(netlink, journal, pool).await));
+    failures.extend(failure("gateway pool", netlink.set_reservations(&BTreeSet::new()).await));
     failures.extend(failure("reserved ports", unreserve(journal)));
     let cleared = journal.update(|journal| {
         journal.endpoints.clear();

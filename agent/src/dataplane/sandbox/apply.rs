@@ -25,6 +25,7 @@ pub async fn apply(kernel: &Kernel, action: &Action) -> Result<(), ApplyError> {
         Action::Iface(edit) => kernel.write::<Ifaces>(edit),
         Action::DnsClient(edit) => kernel.write::<DnsClients>(edit),
         Action::Netns(edit) => kernel.write::<Netns>(edit),
+        Action::Reserve(pools) => Ok(kernel.netlink.set_reservations(pools).await?),
     }
 }
 

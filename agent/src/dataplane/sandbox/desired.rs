@@ -15,7 +15,7 @@ use crate::netlink::link::Link;
 /// Returns the desired state for the joined endpoints. Endpoints without a device are left out,
 /// because only a new Join can give a running container a new device.
 pub fn desired(inputs: &Inputs) -> State {
-    let mut state = State::default();
+    let mut state = State { reservations: [inputs.pool].into(), ..State::default() };
     state.links.insert(inputs.resolver.clone(), way_to_resolver(inputs));
     let mut sandboxes: BTreeMap<&PathBuf, Vec<&Endpoint>> = BTreeMap::new();
     for (endpoint, link) in inputs.local_endpoints() {

@@ -22,13 +22,19 @@ const SURROUNDINGS_BITS: u8 = 16;
 /// is not the configured one or collides with a route.
 ///
 /// # Errors
-/// The routes of the host could not be read.
+/// The routes of the host could not be read, or a pool in use could not be reserved.
 pub(crate) async fn open(
     journal: &EndpointJournal,
     configured: Option<Ipv4Network>,
 ) -> Result<(Ipv4Network, Vec<Ipv4Network>), NetlinkError> {
-    let routes = &Netlink::open()?.routes().await?.networks;
-    let pool = choose(journal.gateway_pool_in_use(), configured, routes);
+    let netlink = Netlink::open()?;
+    let routes = &netlink.routes().await?.networks;
+    let in_use = journal.gateway_pool_in_use();
+    let pool = choose(in_use, configured, routes);
+    // A booting engine waits for the plugin, and may create networks before the first pass.
+    if in_use.is_some() {
+        netlink.set_reservations(&[pool].into()).await?;
+    }
     if let Some(wanted) = configured.filter(|wanted| *wanted != pool) {
         tracing::warn!(
             %wanted,

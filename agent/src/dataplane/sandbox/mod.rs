@@ -3,7 +3,7 @@
 //!
 //! Owns: devices `swo…` and `swg…` after Join, the programs on them, host route and neighbour of
 //! gateways, the device `swd…` that leads to the resolver, the maps `ifaces` (without uplinks),
-//! `clients` and `netns`, and the pool of gateway addresses. Does not own: making the pair
+//! `clients` and `netns`, and the pool of gateway addresses with its reservation. Does not own: making the pair
 //! (`reconcile/endpoint.rs`, during Join), the inside of the sandbox (the engine; `tracking`,
 //! `listener` and `gateway_mtu` adjust it).
 //!
@@ -22,9 +22,10 @@ pub mod plan;
 pub mod resolver;
 pub mod tracking;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
 use swarmnet_ebpf::program::Hook;
 
@@ -57,6 +58,8 @@ pub struct State {
     pub dns_clients: BTreeMap<u32, DnsClient>,
     /// Subnets of sandboxes, by namespace cookie.
     pub netns: BTreeMap<u64, NetnsValue>,
+    /// Gateway pools that the engine must not give to a bridge network, even while no task runs.
+    pub reservations: BTreeSet<Ipv4Network>,
 }
 
 /// Host side of one veth pair.

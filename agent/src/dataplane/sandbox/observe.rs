@@ -24,6 +24,7 @@ pub fn observe(kernel: &Kernel) -> Result<State, MapError> {
         ifaces,
         dns_clients: kernel.maps.entries::<DnsClients>()?,
         netns: kernel.maps.entries::<Netns>()?,
+        reservations: kernel.snapshot.routes.reservations.clone(),
     })
 }
 

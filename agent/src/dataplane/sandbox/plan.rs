@@ -1,7 +1,9 @@
 //! Pure: (desired, observed) → actions on host sides and their map entries.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
 
 use super::{HostSide, State};
@@ -15,6 +17,8 @@ pub enum Action {
     Iface(Edit<u32, Iface>),
     DnsClient(Edit<u32, DnsClient>),
     Netns(Edit<u64, NetnsValue>),
+    /// Reserves these gateway pools, and no others.
+    Reserve(BTreeSet<Ipv4Network>),
 }
 
 impl Action {
@@ -24,6 +28,7 @@ impl Action {
             Self::Iface(edit) => edit.is_removal(),
             Self::DnsClient(edit) => edit.is_removal(),
             Self::Netns(edit) => edit.is_removal(),
+            Self::Reserve(_) => false,
         }
     }
 }
@@ -35,6 +40,10 @@ impl fmt::Display for Action {
             Self::Iface(edit) => write!(f, "iface {edit}"),
             Self::DnsClient(edit) => write!(f, "asker {edit}"),
             Self::Netns(edit) => write!(f, "netns {edit}"),
+            Self::Reserve(pools) => {
+                let pools: Vec<String> = pools.iter().map(ToString::to_string).collect();
+                write!(f, "reserve {}", pools.join(", "))
+            }
         }
     }
 }
@@ -47,7 +56,9 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
         Edit::between(&desired.dns_clients, &observed.dns_clients).map(Action::DnsClient);
     let links = Edit::between(&desired.links, &observed.links).map(Action::Link);
     let netns = Edit::between(&desired.netns, &observed.netns).map(Action::Netns);
-    ifaces.chain(dns_clients).chain(links).chain(netns).collect()
+    let reserve = (desired.reservations != observed.reservations)
+        .then(|| Action::Reserve(desired.reservations.clone()));
+    ifaces.chain(dns_clients).chain(links).chain(netns).chain(reserve).collect()
 }
 
 #[cfg(test)]
@@ -86,6 +97,7 @@ mod tests {
                 .dns_clients
                 .insert(variant.into(), DnsClient { ifindex: 7, ..DnsClient::default() });
             state.netns.insert(9, NetnsValue { n: u32::from(variant), ..NetnsValue::default() });
+            state.reservations.insert(Ipv4Network::new([10, variant, 0, 0].into(), 20).unwrap());
             states.push(state);
         }
         states
@@ -103,6 +115,7 @@ mod tests {
                         Action::Iface(edit) => edit.fold(&mut state.ifaces),
                         Action::DnsClient(edit) => edit.fold(&mut state.dns_clients),
                         Action::Netns(edit) => edit.fold(&mut state.netns),
+                        Action::Reserve(pools) => state.reservations = pools,
                     }
                 }
                 assert_eq!(state, desired);
