@@ -24,6 +24,7 @@ fn request(id: &str) -> AttachRequest {
         name: "c1".to_owned(),
         networks: vec![wanted],
         gateway: false,
+        ports_bridge: false,
         has_net_admin: false,
         dns: DnsConfig::default(),
     }
@@ -46,6 +47,7 @@ fn container() -> StandaloneContainer {
         name: "c1".to_owned(),
         running: true,
         endpoints: vec![(ENGINE_NETWORK.to_owned(), [10, 0, 1, 5].into())],
+        is_on_ports_bridge: false,
     }
 }
 

@@ -11,6 +11,9 @@ pub const ADDRESS_POOL: &str = "10.0.0.0/8";
 /// Address pool for the gateway interfaces of tasks, local to each node: inside 172.16/12, beside
 /// the ranges that Docker takes by itself.
 pub const GATEWAY_POOL: &str = "172.31.240.0/20";
+/// Name of the bridge network through which the engine publishes the ports of standalone containers on
+/// overlays.
+pub const PORTS_BRIDGE: &str = "swarmnet_ports";
 /// Prefix length of an overlay subnet, as in Docker Swarm.
 pub const SUBNET_SIZE_BITS: u8 = 24;
 /// Heartbeat period of the dispatcher, by which users set how long a node may be silent. Nodes send six

@@ -334,7 +334,7 @@ codes! {
             fix: "`docker restart proxy`";
         ContainerPortsClosed = "container-ports-closed", "a standalone container has no network for its published ports",
             message: "container app has no network that carries its published ports",
-            cause: "it is only on internal networks, or has lost `bridge`",
+            cause: "it is only on internal networks, or has lost `swarmnet_ports`",
             fix: "`docker network connect bridge app`";
     }
     "Network and firewall" {

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use swarmnet_model::defaults::PORTS_BRIDGE;
 use swarmnet_model::limits::CALL_TIMEOUT;
 use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::view::network;
@@ -23,7 +24,7 @@ use crate::managers::received_view::ReceivedView;
 use crate::managers::{Client, KnownManagers};
 use crate::task::engine_networks::EngineNetworks;
 use crate::task::leases::{Lease, Leases};
-use crate::wiring::task_networks::{NET_ADMIN_OPTION, UPSTREAMS_OPTION};
+use crate::wiring::task_networks::{NET_ADMIN_OPTION, UPSTREAMS_OPTION, all_internal};
 use crate::wiring::{TaskNetworks, Wiring};
 
 /// Requests addresses from the managers and creates the engine networks.
@@ -117,9 +118,13 @@ impl NetworkAttacher {
             network.driver_options.insert(NET_ADMIN_OPTION.to_owned(), "true".to_owned());
         }
         let names = networks.networks.iter().map(|network| network.engine_name.clone());
-        lease.hold(names.collect());
+        let needs_bridge = request.ports_bridge && !all_internal(given, &view);
+        lease.hold(names.chain(needs_bridge.then(|| PORTS_BRIDGE.to_owned())).collect());
         let made = self.engine_networks.ensure(&networks).await;
         made.map_err(|error| internal(&error))?;
+        if needs_bridge {
+            self.engine_networks.ensure_ports_bridge().await.map_err(|error| internal(&error))?;
+        }
         let text = || resolv_conf_here(&request.dns, given, request.has_net_admin);
         let written = self.files().and_then(|files| files.write_once(request.id.as_str(), text));
         Ok((networks, written.map_err(|error| internal(&error))?))

@@ -140,6 +140,9 @@ impl AttachmentFollower {
                 Action::Unseen(id) => self.unseen(id).await,
             }
         }
+        if containers.iter().any(|container| container.is_on_ports_bridge) {
+            self.restore_ports_bridge().await;
+        }
         Ok(())
     }
 
@@ -173,6 +176,15 @@ impl AttachmentFollower {
                 continue;
             };
             self.restore(&networks).await;
+        }
+    }
+
+    /// Creates the bridge for published ports again if it was removed while its containers were stopped.
+    async fn restore_ports_bridge(&self) {
+        if !self.attacher.engine_networks.has_ports_bridge()
+            && let Err(error) = self.attacher.engine_networks.ensure_ports_bridge().await
+        {
+            debug!(%error, "failed to create the bridge for published ports");
         }
     }
 

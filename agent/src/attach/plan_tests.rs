@@ -31,6 +31,7 @@ fn view(backends: impl IntoIterator<Item = Backend>) -> NodeView {
 fn container(third: &[u8], running: bool) -> StandaloneContainer {
     let endpoint = |third: &u8| (format!("net{third}.net{third}"), [10, 0, *third, 5].into());
     StandaloneContainer {
+        is_on_ports_bridge: false,
         id: SHORT.repeat(5),
         name: "c1".to_owned(),
         running,

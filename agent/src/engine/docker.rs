@@ -36,7 +36,7 @@ use super::pull::PullRequest;
 use super::response::{away, container_facts, engine_error, engine_network, standalone_container};
 use super::{
     ContainerFacts, Engine, EngineError, EngineNetwork, EngineVolume, LogBytes,
-    StandaloneContainer, legacy_plugins, unsupported,
+    StandaloneContainer, legacy_plugins, ports_bridge, unsupported,
 };
 use crate::etc_files::engine_dns::EngineDns;
 use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
@@ -437,6 +437,13 @@ impl Engine for DockerEngine {
             "Labels": {NETWORK_LABEL: network.network_id},
         });
         self.post("/networks/create", &body).await
+    }
+
+    async fn create_ports_bridge(&self) -> Result<String, EngineError> {
+        let found = self.api(READ_DEADLINE).find::<Value>("/networks/bridge").await;
+        let default_bridge = found.map_err(|failure| self.noted(failure.into()))?;
+        self.post("/networks/create", &ports_bridge::creation(&default_bridge.unwrap_or_default()))
+            .await
     }
 
     async fn remove_network(&self, id: &str) -> Result<(), EngineError> {

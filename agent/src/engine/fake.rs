@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use swarmnet_docker_client::objects::Image;
+use swarmnet_model::defaults::PORTS_BRIDGE;
 use swarmnet_model::{LogOptions, NodeId, NodeNetworkAttachment, SecretText, TaskId};
 use tokio::sync::{Barrier, broadcast};
 use tokio::time::{Instant, sleep};
@@ -24,7 +25,7 @@ use super::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineFacts, EngineNetwork, EngineVolume,
     Health, LogBytes, StandaloneContainer,
 };
-use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
+use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL, PORTS_LABEL_VALUE};
 
 #[derive(Clone, Debug)]
 struct FakeContainer {
@@ -349,8 +350,10 @@ impl Engine for FakeEngine {
         &self,
         networks: &[String],
     ) -> Result<Vec<StandaloneContainer>, EngineError> {
-        let on =
-            |c: &&StandaloneContainer| c.endpoints.iter().any(|(name, _)| networks.contains(name));
+        let on = |c: &&StandaloneContainer| {
+            c.endpoints.iter().any(|(name, _)| networks.contains(name))
+                || c.is_on_ports_bridge && networks.iter().any(|name| name == PORTS_BRIDGE)
+        };
         let found = self.read()?.standalone.values().filter(on).cloned().collect();
         let slow = self.state().slow_list.take();
         if let Some(barrier) = slow {
@@ -489,7 +492,9 @@ impl Engine for FakeEngine {
             if !state.networks.contains_key(&endpoint.network) {
                 return Err(missing("network", &endpoint.network));
             }
-            state.container(id)?.networks.push(endpoint.network.clone());
+            if !state.standalone.contains_key(id) {
+                state.container(id)?.networks.push(endpoint.network.clone());
+            }
             Ok(())
         })
     }
@@ -586,6 +591,22 @@ impl Engine for FakeEngine {
             };
             state.networks.insert(name.clone(), made);
             Ok(format!("id-{name}"))
+        })
+    }
+
+    async fn create_ports_bridge(&self) -> Result<String, EngineError> {
+        let line = format!("create network {PORTS_BRIDGE}");
+        take(self.time_of(&line)).await;
+        self.write(line, |state| {
+            let made = EngineNetwork {
+                id: format!("id-{PORTS_BRIDGE}"),
+                name: PORTS_BRIDGE.to_owned(),
+                driver: "bridge".to_owned(),
+                label: PORTS_LABEL_VALUE.to_owned(),
+                subnet: None,
+            };
+            state.networks.insert(made.name.clone(), made.clone());
+            Ok(made.id)
         })
     }
 

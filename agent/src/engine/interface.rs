@@ -138,6 +138,8 @@ pub struct StandaloneContainer {
     pub running: bool,
     /// Network names, with the address requested in the container's settings.
     pub endpoints: Vec<(String, Ipv4Addr)>,
+    /// True if the container's settings name the bridge for published ports.
+    pub is_on_ports_bridge: bool,
 }
 
 /// Log of a container in the engine's format: framed, or raw if the container has a terminal.
@@ -233,6 +235,10 @@ pub trait Engine: Send + Sync + 'static {
         &self,
         network: &NodeNetworkAttachment,
     ) -> Result<String, EngineError>;
+
+    /// Creates the bridge for the published ports of standalone containers, and returns the id.
+    /// `Conflict` if the name is taken.
+    async fn create_ports_bridge(&self) -> Result<String, EngineError>;
 
     /// Removes a network; a missing network is no error.
     async fn remove_network(&self, id: &str) -> Result<(), EngineError>;

@@ -24,6 +24,7 @@ pub mod interface;
 mod legacy_plugins;
 pub(crate) mod local_volumes;
 mod mounts;
+mod ports_bridge;
 mod pull;
 mod response;
 mod unsupported;

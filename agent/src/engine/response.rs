@@ -8,6 +8,7 @@ use bollard::models::{
 };
 use swarmnet_docker_client::{ApiFailure, Cause};
 use swarmnet_model::TaskId;
+use swarmnet_model::defaults::PORTS_BRIDGE;
 
 use super::events::TASK_ID_LABEL;
 use super::{
@@ -148,10 +149,11 @@ pub(super) fn standalone_container(summary: ContainerSummary) -> Option<Standalo
         return None;
     }
     let address = |endpoint: EndpointSettings| endpoint.ipam_config?.ipv4_address?.parse().ok();
-    let networks = summary.network_settings.and_then(|settings| settings.networks);
+    let networks =
+        summary.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
+    let is_on_ports_bridge = networks.contains_key(PORTS_BRIDGE);
     let mut endpoints: Vec<_> = networks
         .into_iter()
-        .flatten()
         .filter_map(|(name, endpoint)| Some((name, address(endpoint)?)))
         .collect();
     endpoints.sort();
@@ -162,6 +164,7 @@ pub(super) fn standalone_container(summary: ContainerSummary) -> Option<Standalo
         name: name.unwrap_or_default(),
         running: !over,
         endpoints,
+        is_on_ports_bridge,
     })
 }
 

@@ -1,14 +1,16 @@
 //! Engine networks for the swarm networks of this node: created with the first task, removed after
-//! the last. The gateway network stays until the node leaves the swarm.
+//! the last. The gateway network stays until the node leaves the swarm. The bridge for published ports
+//! stays as long as a standalone container names it.
 
 use std::sync::Arc;
 
 use swarmnet_model::NodeNetworkAttachment;
+use swarmnet_model::defaults::PORTS_BRIDGE;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::unused_networks::{NeededNetworks, unused};
-use crate::engine::{Engine, EngineError, EngineNetwork, take_down};
+use crate::engine::{EndpointRequest, Engine, EngineError, EngineNetwork, take_down};
 use crate::task::blocker::Blocker;
 use crate::task::leases::Leases;
 use crate::wiring::task_networks::DRIVER;
@@ -76,6 +78,38 @@ impl EngineNetworks {
         Ok(self.refresh().await?)
     }
 
+    /// Creates the bridge for the published ports of standalone containers, if it is missing.
+    ///
+    /// # Errors
+    /// As [`Self::ensure`].
+    pub(crate) async fn ensure_ports_bridge(&self) -> Result<(), Blocker> {
+        let _change = turn(&self.changes).await;
+        self.refresh().await?;
+        if self.has_ports_bridge() {
+            return Ok(());
+        }
+        // Stopped containers remember the id of a removed bridge, and do not start until they are connected again.
+        let stranded = self.engine.standalone_containers(&[PORTS_BRIDGE.to_owned()]).await?;
+        made(PORTS_BRIDGE, self.engine.create_ports_bridge().await)?;
+        let endpoint =
+            EndpointRequest { network: PORTS_BRIDGE.to_owned(), settings: Default::default() };
+        for container in stranded {
+            if let Err(error) = self.engine.connect(&container.id, &endpoint).await {
+                warn!(
+                    container = container.name,
+                    %error,
+                    "cannot connect a container to the new bridge for its ports; it may not start until it is created again"
+                );
+            }
+        }
+        Ok(self.refresh().await?)
+    }
+
+    /// True if the latest list has the bridge for published ports.
+    pub(crate) fn has_ports_bridge(&self) -> bool {
+        self.seen.borrow().iter().any(|network| network.name == PORTS_BRIDGE)
+    }
+
     /// Removes an outdated network with this name: its swarm network was removed and created again,
     /// or the node's gateway subnet has changed.
     async fn remove_named(&self, name: &str) -> Result<(), EngineError> {
@@ -95,8 +129,9 @@ impl EngineNetworks {
         let unused: Vec<EngineNetwork> =
             unused(&self.seen.borrow(), needed).into_iter().cloned().collect();
         for network in unused {
-            let stays = needed.gateway && self.is_users_too(&network).await?;
-            if stays || self.leases.holds_network(&network.name) {
+            // The lease comes first, because it ends as soon as its container is on the network.
+            let is_leased = self.leases.holds_network(&network.name);
+            if is_leased || needed.gateway && self.is_users_too(&network).await? {
                 continue;
             }
             take_down(self.engine.as_ref(), &network).await?;
@@ -225,6 +260,7 @@ mod tests {
             name: "c1".to_owned(),
             running: true,
             endpoints: vec![("lan".to_owned(), [192, 0, 2, 9].into())],
+            is_on_ports_bridge: false,
         };
         engine.put_standalone(container.clone());
         let needed = NeededNetworks { gateway: true, ..NeededNetworks::default() };
@@ -232,6 +268,38 @@ mod tests {
         assert!(!networks.is_empty());
         container.endpoints.clear();
         engine.put_standalone(container);
+        networks.remove_unused(&needed).await.unwrap();
+        assert!(networks.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn two_requests_at_once_create_one_ports_bridge() {
+        let engine = Arc::new(FakeEngine::new());
+        let networks = networks(&engine);
+        engine.slow("create network swarmnet_ports", Duration::from_secs(1));
+        let made = tokio::join!(networks.ensure_ports_bridge(), networks.ensure_ports_bridge());
+        assert!(matches!(made, (Ok(()), Ok(()))), "{made:?}");
+        assert_eq!(engine.take_log(), "create network swarmnet_ports\n");
+    }
+
+    #[tokio::test]
+    async fn a_stopped_container_joins_a_new_ports_bridge_and_keeps_it() {
+        let engine = Arc::new(FakeEngine::new());
+        let networks = networks(&engine);
+        let stopped = StandaloneContainer {
+            id: "c1".to_owned(),
+            name: "c1".to_owned(),
+            running: false,
+            endpoints: Vec::new(),
+            is_on_ports_bridge: true,
+        };
+        engine.put_standalone(stopped.clone());
+        networks.ensure_ports_bridge().await.unwrap();
+        assert_eq!(engine.take_log(), "create network swarmnet_ports\nconnect swarmnet_ports\n");
+        let needed = NeededNetworks { gateway: true, ..NeededNetworks::default() };
+        networks.remove_unused(&needed).await.unwrap();
+        assert!(networks.has_ports_bridge());
+        engine.put_standalone(StandaloneContainer { is_on_ports_bridge: false, ..stopped });
         networks.remove_unused(&needed).await.unwrap();
         assert!(networks.is_empty());
     }

@@ -92,10 +92,12 @@ pub struct EngineNetworkSpec {
 }
 
 /// Label of every engine network that the agent created and may remove. The value is the swarm
-/// network's id, [`GATEWAY_LABEL_VALUE`] or [`PLACEHOLDER_LABEL_VALUE`].
+/// network's id, [`GATEWAY_LABEL_VALUE`], [`PORTS_LABEL_VALUE`] or [`PLACEHOLDER_LABEL_VALUE`].
 pub const NETWORK_LABEL: &str = "swarmnet.network";
 /// Value of [`NETWORK_LABEL`] on the node's gateway network.
 pub const GATEWAY_LABEL_VALUE: &str = "gateway";
+/// Value of [`NETWORK_LABEL`] on the bridge for the published ports of standalone containers.
+pub const PORTS_LABEL_VALUE: &str = "ports";
 /// Value of [`NETWORK_LABEL`] on a network that only has a name. After a migration from Docker Swarm, the
 /// `NetworkMode` of a standalone container names a network that is gone. The mode cannot be changed, and
 /// engines since 24 start or connect a container only while a network of this name exists.

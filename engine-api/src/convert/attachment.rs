@@ -5,7 +5,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use serde_json::{Value, json};
-use swarmnet_model::defaults::TASK_FILES;
+use swarmnet_model::defaults::{PORTS_BRIDGE, TASK_FILES};
 use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::{AttachedEndpoint, LocalNetworks, NodePort, TaskId, WantedAttachment};
 
@@ -14,14 +14,11 @@ use crate::json::{member, strip, typed, wire};
 
 /// Endpoint option that names the attachment; set by the agent, hidden from users.
 pub(crate) const ATTACHMENT_OPTION: &str = "swarmnet.task";
-/// Endpoint option on the engine's bridge, where the bridge is a container's way out of the node in
-/// place of the gateway network, because the engine publishes ports by the bridge. Hidden from
-/// users together with the endpoint.
+/// Endpoint option of containers from release 0.5, which have the default bridge in place of
+/// [`PORTS_BRIDGE`]. Hidden from users together with the endpoint.
 const EGRESS_OPTION: &str = "swarmnet.way-out";
 /// Endpoint option for the interface name in the container, since API 1.49.
 pub(crate) const INTERFACE_NAME_OPTION: &str = "com.docker.network.endpoint.ifname";
-/// Default network of every engine, unless the operator has disabled the network.
-const BRIDGE: &str = "bridge";
 /// Path of the resolver settings in a container.
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Files that swarmnet mounts into containers, each with a part of the source path.
@@ -236,13 +233,12 @@ impl EngineEndpoint {
 
 /// Returns the endpoint by which a container with published ports leaves the node.
 pub(crate) fn publishing_egress() -> EngineEndpoint {
-    let settings = json!({ "DriverOpts": { EGRESS_OPTION: BRIDGE } });
-    EngineEndpoint { network: BRIDGE.to_owned(), settings }
+    EngineEndpoint { network: PORTS_BRIDGE.to_owned(), settings: json!({}) }
 }
 
-/// True if the endpoint serves only as the way out of the node.
-pub(crate) fn is_egress(endpoint: &Value) -> bool {
-    !endpoint["DriverOpts"][EGRESS_OPTION].is_null()
+/// True if the endpoint on this engine network serves only as the way out of the node.
+pub(crate) fn is_egress(network: &str, endpoint: &Value) -> bool {
+    network == PORTS_BRIDGE || !endpoint["DriverOpts"][EGRESS_OPTION].is_null()
 }
 
 /// Replaces all endpoints in a create request; `None` without endpoints.
@@ -346,7 +342,7 @@ impl ContainerNetworks {
             if let Some(id) = attachment.filter(|_| !is_of_task) {
                 facts.attachment = Some(TaskId::from_text(id));
             }
-            if local.is_gateway(name) || is_egress(endpoint) {
+            if local.is_gateway(name) || is_egress(name, endpoint) {
                 facts.egress = Some(name.clone());
                 facts.is_egress_of_task = is_of_task;
             } else if attachment.is_some() || local.by_engine(name).is_some() {
@@ -573,14 +569,19 @@ mod tests {
         assert_eq!(facts.nameservers, ["192.0.2.1"]);
         let plain = json!({"NetworkSettings": {"Networks": {"bridge": {"DriverOpts": null}}}});
         assert!(ContainerNetworks::read(&plain, &local).on_engine_network);
-        let egress = publishing_egress();
-        let published = json!({
-            "HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}},
-            "NetworkSettings": {"Networks": {"bridge": egress.settings}},
-        });
-        let facts = ContainerNetworks::read(&published, &local);
-        assert_eq!(facts.egress.as_deref(), Some("bridge"));
-        assert!(facts.publishes && !facts.on_engine_network);
+        let of_last_release = EngineEndpoint {
+            network: "bridge".to_owned(),
+            settings: json!({"DriverOpts": {"swarmnet.way-out": "bridge"}}),
+        };
+        for EngineEndpoint { network, settings } in [publishing_egress(), of_last_release] {
+            let published = json!({
+                "HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}},
+                "NetworkSettings": {"Networks": {network.clone(): settings}},
+            });
+            let facts = ContainerNetworks::read(&published, &local);
+            assert_eq!(facts.egress, Some(network));
+            assert!(facts.publishes && !facts.on_engine_network);
+        }
     }
 
     #[test]

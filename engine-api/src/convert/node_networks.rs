@@ -56,7 +56,7 @@ fn add(
     mut endpoint: Value,
     local: &LocalNetworks,
 ) {
-    if local.is_gateway(&name) || is_egress(&endpoint) {
+    if local.is_gateway(&name) || is_egress(&name, &endpoint) {
         return;
     }
     let by_id = endpoint["NetworkID"].as_str().and_then(|id| local.by_engine(id));
@@ -125,6 +125,7 @@ mod tests {
                 "swarmnet-gw": {"NetworkID": "f"},
                 "swarmnet-vby3": {"NetworkID": "e".repeat(64), "IPAddress": "10.0.1.3"},
                 "bridge": {"NetworkID": "b"},
+                "swarmnet_ports": {"NetworkID": "p"},
                 "way-out": {"DriverOpts": {"swarmnet.way-out": "bridge"}},
             }},
         });

@@ -107,6 +107,7 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
         name: x.query.get("name").trim_start_matches('/').to_owned(),
         networks: wanted?,
         gateway: needs_egress && !body.publishes(),
+        ports_bridge: needs_egress && body.publishes(),
         has_net_admin: convert::has_net_admin(&document["HostConfig"]),
         dns: body.dns(),
     };
@@ -319,6 +320,7 @@ pub(crate) async fn connect(mut x: Exchange, reference: &str) -> Answer {
             name: container.name.clone(),
             networks: vec![convert::wanted(reference, Some(&body.endpoint))?],
             gateway: needs_egress && !container.publishes,
+            ports_bridge: needs_egress && container.publishes,
             has_net_admin: container.has_net_admin,
             dns: DnsConfig { nameservers: container.nameservers.clone(), ..DnsConfig::default() },
         },
@@ -467,6 +469,7 @@ async fn restore_egress(
             name,
             networks: Vec::new(),
             gateway: !container.publishes,
+            ports_bridge: container.publishes,
             has_net_admin: false,
             dns,
         },

@@ -190,7 +190,7 @@ async fn a_plain_container_is_a_task_for_those_who_ask_for_attachments() {
 }
 
 #[tokio::test]
-async fn a_plain_container_that_publishes_ports_has_the_engines_bridge_as_its_egress() {
+async fn a_plain_container_that_publishes_ports_has_a_bridge_of_swarmnet_as_its_egress() {
     let bed = Bed::with(FakeControl::manager().with_local_overlay());
     make_attachable(&bed);
     let mut body = mode("dca-overlay");
@@ -201,7 +201,7 @@ async fn a_plain_container_that_publishes_ports_has_the_engines_bridge_as_its_eg
         let path = format!("/networks/{network}/connect");
         bed.engine.uris().iter().any(|uri| uri.contains(&path))
     };
-    assert!(connected("bridge") && !connected("swarmnet_gateway"));
+    assert!(connected("swarmnet_ports") && !connected("bridge") && !connected("swarmnet_gateway"));
     let body = mode("bridge");
     let passed = bed.client.post("/containers/create?name=c1", &body).await;
     assert_eq!(passed.json(), body, "the engine gets the bytes of the client");

@@ -69,6 +69,8 @@ pub struct AttachRequest {
     pub networks: Vec<WantedAttachment>,
     /// False if the container has another way out of the node.
     pub gateway: bool,
+    /// True if the container's way out has to be [`crate::defaults::PORTS_BRIDGE`], because it publishes ports.
+    pub ports_bridge: bool,
     /// True if the container may be the router of others.
     pub has_net_admin: bool,
     /// Resolver settings that the user wants in the container.

@@ -178,6 +178,38 @@ fn connected_ones_find_names(lab: &Lab) {
     lab.docker("service rm far");
 }
 
+/// Runs a command of the docker CLI on node01's engine, behind swarmnet's back.
+fn engine(lab: &Lab, line: &str) -> String {
+    let words: Vec<&str> = ["engine", "node01", "--"].into_iter().chain(line.split(' ')).collect();
+    lab.lab_ok(&words).trim().to_owned()
+}
+
+/// Only the engine's own socket lets a prune remove the bridge of the stopped p1.
+fn the_bridge_returns_after_a_prune(lab: &Lab) {
+    docker(lab, "node01", "stop -t 0 p1");
+    assert!(!docker(lab, "node01", "network prune -f").contains("swarmnet_ports"));
+    let pruned = engine(lab, "network prune -f --filter label=swarmnet.network=ports");
+    assert_contains(&pruned, "swarmnet_ports");
+    wait_for("the container starts again", || lab.on("node01", &["docker", "start", "p1"]).ok());
+}
+
+/// The port 80 of p1 is closed at its address on the bridge, also to its neighbours there.
+fn only_published_ports_are_open(lab: &Lab) {
+    let format = "{{.NetworkSettings.Networks.swarmnet_ports.IPAddress}}";
+    let on_bridge = engine(lab, &format!("inspect -f {format} p1"));
+    docker(lab, "node01", &format!("run -d --name near --network further -p 8096:80 {SLEEPER}"));
+    docker(lab, "node01", &format!("run -d --name plain {SLEEPER}"));
+    for caller in ["near", "plain"] {
+        let reaches = |url: &str| {
+            lab.sh("node01", &format!("docker exec {caller} timeout 2 wget -qO- {url}")).ok()
+        };
+        let published = format!("http://{}:8093/", crate::lab::address("node01"));
+        wait_for("the published port answers a container", || reaches(&published));
+        assert!(!reaches(&format!("http://{on_bridge}/")), "{caller} reaches {on_bridge}");
+    }
+    docker(lab, "node01", "rm -f near plain");
+}
+
 /// Reverse proxies are put beside a swarm like this.
 pub(crate) fn plain_containers_publish_ports(lab: &Lab) {
     lab.form();
@@ -213,6 +245,10 @@ pub(crate) fn plain_containers_publish_ports(lab: &Lab) {
     assert!(!answers(8095), "an internal network has no way in");
     let shown = docker(lab, "node01", "inspect -f {{.NetworkSettings.Networks}} p1");
     assert!(shown.contains("open:") && !shown.contains("bridge"), "its way out is ours: {shown}");
+    assert_eq!(docker(lab, "node01", "ps -f name=p1 --format {{.Networks}}"), "open");
+    the_bridge_returns_after_a_prune(lab);
+    wait_for("the published port answers again", || answers(8093));
+    only_published_ports_are_open(lab);
     docker(lab, "node01", "network connect further p1");
     docker(lab, "node01", "network disconnect open p1");
     wait_for("the port stays with the container", || answers(8093));
@@ -226,6 +262,7 @@ pub(crate) fn plain_containers_publish_ports(lab: &Lab) {
     for network in ["further", "shut", "open"] {
         clean_up(lab, &[], network);
     }
+    wait_for("the bridge goes", || !has_network(lab, "node01", "swarmnet_ports"));
 }
 
 pub(crate) fn plain_containers_connect_and_disconnect(lab: &Lab) {

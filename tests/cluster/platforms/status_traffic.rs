@@ -37,7 +37,7 @@ pub(crate) fn is_named(lab: &Lab) {
 
     lab.docker("network create -d overlay --attachable net");
     lab.docker(&format!("run -d --name closed --network net -p 8081:80 {SLEEPER}"));
-    lab.lab_ok(&["engine", "master", "--", "network", "disconnect", "bridge", "closed"]);
+    lab.lab_ok(&["engine", "master", "--", "network", "disconnect", "swarmnet_ports", "closed"]);
     names("container closed has no network that carries its published ports");
 
     swarmnet(lab, "node01", "docker-socket release");
