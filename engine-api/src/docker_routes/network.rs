@@ -230,7 +230,10 @@ pub(crate) async fn remove(x: Exchange, reference: &str) -> Answer {
 pub(crate) async fn prune(x: Exchange) -> Answer {
     let filters = Filters::read(x.query.get("filters"))?;
     let mut for_engine = filters.clone();
-    for_engine.add("label!", PLUGIN_LABEL);
+    // The engine spares only networks that have all of these labels, so a second label would spare none.
+    if !filters.has("label!") {
+        for_engine.add("label!", PLUGIN_LABEL);
+    }
     let path = format!("/networks/prune?filters={}", encode(&for_engine.to_json()));
     let answer = ask_path(&x, &path).await?;
     if answer.response.status() != StatusCode::OK {

@@ -227,6 +227,10 @@ async fn a_prune_spares_what_the_agent_made() {
     assert_eq!(pruned, json!({"NetworksDeleted": ["old", "dca-overlay"]}));
     let asked = bed.engine.last("/networks/prune").uri;
     assert!(asked.contains("label%21") && asked.contains("swarmnet.network"), "{asked}");
+    let filters = "%7B%22label%21%22%3A%5B%22keep%22%5D%7D";
+    bed.client.post(&format!("/networks/prune?filters={filters}"), &json!({})).await;
+    let asked = bed.engine.last("/networks/prune").uri;
+    assert!(asked.contains("keep") && !asked.contains("swarmnet.network"), "{asked}");
     bed.stop().await;
 }
 
