@@ -15,7 +15,7 @@ pub const COMPOSE_SERVICE_LABEL: &str = "com.docker.compose.service";
 /// Only containers that Compose has started have this label. Others inherit the two above from built images.
 pub const COMPOSE_ONE_OFF_LABEL: &str = "com.docker.compose.oneoff";
 
-/// Answer to `GET /swarm/projects/NAME`.
+/// Answer to `POST /swarm/projects/NAME/inventory`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Inventory {
     pub nodes: Vec<NodeInventory>,

@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::attached_outputs::AttachedOutputs;
 use crate::body::RequestBody;
+use crate::caller::Caller;
 use crate::control_plane::ControlPlane;
 use crate::engine::Engine;
 use crate::error::ApiError;
@@ -25,6 +26,7 @@ use crate::json::{RequestJson, Shape};
 use crate::limits::SHUTDOWN_GRACE;
 use crate::path::Path;
 use crate::query::Query;
+use crate::remote_access::RemoteContainers;
 use crate::reply::Answer;
 use crate::swarmnet_routes::web_ui::cache::WebUiCache;
 use crate::version::{self, ApiVersion, Versions};
@@ -37,8 +39,8 @@ pub struct EngineConfig {
     pub socket: PathBuf,
     /// Version of the swarmnet daemon, for `Server:` and `/version`.
     pub swarmnet_version: String,
-    /// True if requests about containers of other nodes are passed on.
-    pub remote_containers: bool,
+    /// Callers whose requests about containers of other nodes are passed on.
+    pub remote_containers: RemoteContainers,
     /// Directory for the records of execs, which must outlive the daemon as its socket does.
     pub exec_records: PathBuf,
 }
@@ -48,7 +50,7 @@ pub(crate) struct App {
     pub(crate) control: Arc<dyn ControlPlane>,
     pub(crate) engine: Engine,
     pub(crate) swarmnet_version: String,
-    pub(crate) remote_containers: bool,
+    pub(crate) remote_containers: RemoteContainers,
     /// Lock held while the engine creates a network: older engines create two networks of the same
     /// name when both requests arrive at the same time.
     pub(crate) network_creation: Mutex<()>,
@@ -115,6 +117,7 @@ impl App {
 /// Request on the way to an answer.
 pub(crate) struct Exchange {
     pub(crate) app: Arc<App>,
+    pub(crate) caller: Arc<Caller>,
     /// API version in which this request is served.
     pub(crate) version: ApiVersion,
     pub(crate) path: Path,

@@ -5,8 +5,8 @@ use std::time::Duration;
 pub(crate) use swarmnet_model::limits::MEMBERSHIP_CALL;
 
 /// Open client connections; further clients wait in the socket's backlog. Each `docker wait`, `logs
-/// --follow` and `events` keeps a connection, and dockerd has no limit. Each may need a second
-/// connection, to the engine: the daemon has a million descriptors.
+/// --follow` and `events` keeps a connection, and dockerd has no limit. Each has a descriptor for its
+/// caller, and may need a connection to the engine: the daemon has a million descriptors.
 pub(crate) const CONNECTIONS_MAX: usize = 16_384;
 /// Bytes of a request's line and headers.
 pub(crate) const HEAD_BYTES_MAX: usize = 128 << 10;

@@ -23,24 +23,6 @@ pub(crate) fn is_other(app: &App, node: &NodeId) -> bool {
     app.control.local_node().node_id.as_ref() != Some(node)
 }
 
-/// Checks the option `remote-containers` before a command reads or writes the files of a node.
-///
-/// # Errors
-/// 403 for another node, if the option is false.
-pub(crate) fn check_file_access(app: &App, node: &NodeId) -> Result<(), ApiError> {
-    if is_other(app, node) { check_remote_access(app) } else { Ok(()) }
-}
-
-/// Like [`check_file_access`], for a command that always concerns another node.
-pub(crate) fn check_remote_access(app: &App) -> Result<(), ApiError> {
-    if app.remote_containers {
-        return Ok(());
-    }
-    Err(ApiError::forbidden(
-        "the command needs the files of another node, and this node's option remote-containers is false",
-    ))
-}
-
 /// Posts JSON to a node, and returns its answer.
 ///
 /// # Errors

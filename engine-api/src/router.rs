@@ -9,6 +9,7 @@ use swarmnet_model::service::image_name::BUILT_IMAGES;
 
 use crate::app::{App, Calls, Exchange};
 use crate::body;
+use crate::caller::Caller;
 use crate::changes;
 use crate::docker_routes::remote_container::AnsweringNode;
 use crate::docker_routes::{
@@ -36,6 +37,7 @@ const PUT: &str = "PUT";
 /// handler.
 pub(crate) async fn route(
     app: Arc<App>,
+    caller: Arc<Caller>,
     announced: ApiVersion,
     request: Request<Incoming>,
 ) -> Answer {
@@ -51,7 +53,7 @@ pub(crate) async fn route(
     let version = negotiate(path.version, announced)?;
     let mut request = request.map(body::arriving);
     let _turn = Turn::attach(&mut request, &app.large_bodies);
-    let exchange = Exchange { app, version, path, query, request, calls: None };
+    let exchange = Exchange { app, caller, version, path, query, request, calls: None };
     let answering_node = remote_container::answering_node(exchange).await?;
     let (AnsweringNode::This(exchange) | AnsweringNode::Other { exchange, .. }) = &answering_node;
     if let ["exec", id, "json"] = exchange.path.segments().as_slice() {

@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 use crate::app::{App, EngineConfig};
 use crate::attached_outputs::AttachedOutputs;
 use crate::body::Body;
+use crate::caller::Caller;
 use crate::client_stream::ClientProcess;
 use crate::control_plane::ControlPlane;
 use crate::engine::{Engine, EngineCheck};
@@ -118,12 +119,14 @@ async fn next(
 async fn connection(app: Arc<App>, stream: UnixStream, _permit: OwnedSemaphorePermit) {
     let cancel = app.cancel.clone();
     let client = ClientProcess::of_stream(&stream);
+    // Before the wait for the first bytes, whose length the caller decides.
+    let caller = Arc::new(Caller::of_stream(&stream));
     let Some(Ok(stream)) = cancel.run_until_cancelled(client_stream::open(stream)).await else {
         return;
     };
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
-        answer(app.clone(), request)
+        answer(app.clone(), caller.clone(), request)
     });
     let connection = http1::Builder::new()
         // As with dockerd, a connection may be idle for ever: clients keep a connection for the
@@ -142,10 +145,14 @@ async fn connection(app: Arc<App>, stream: UnixStream, _permit: OwnedSemaphorePe
     let _ended = timeout(SHUTDOWN_GRACE, connection).await;
 }
 
-async fn answer(app: Arc<App>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+async fn answer(
+    app: Arc<App>,
+    caller: Arc<Caller>,
+    request: Request<Incoming>,
+) -> Result<Response<Body>, Infallible> {
     app.engine.wait_for_facts().await;
     let announced = app.announced();
-    let mut response = match router::route(app.clone(), announced, request).await {
+    let mut response = match router::route(app.clone(), caller, announced, request).await {
         Ok(response) => response,
         Err(error) => reply::error(&error),
     };

@@ -19,6 +19,7 @@ use crate::engine::exchange;
 use crate::error::ApiError;
 use crate::passthrough::{forward_by, relay_bytes};
 use crate::path::{Path, encode};
+use crate::remote_access::RemoteAccess;
 use crate::reply::Answer;
 use crate::version::ANNOUNCED_MIN;
 
@@ -186,13 +187,11 @@ fn renamed(path: &Path, name: &str) -> Path {
 /// Passes a request on to another node.
 ///
 /// # Errors
-/// 503 if the node cannot be reached.
+/// 404, as in Docker, if the caller may not reach other nodes; 503 if the node cannot be reached.
 pub(crate) async fn answer(x: Exchange, node: NodeId) -> Answer {
-    if !x.app.remote_containers {
-        return Err(ApiError::not_found(
-            "No such container on this node, and its option remote-containers is false",
-        ));
-    }
+    RemoteAccess::of_request(&x)
+        .check("No such container on this node")
+        .map_err(|refusal| ApiError::not_found(refusal.message()))?;
     let (control, tracker) = (x.app.control.clone(), x.app.tracker.clone());
     let hostname = x
         .app

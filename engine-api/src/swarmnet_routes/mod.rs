@@ -16,6 +16,7 @@ pub(crate) mod web_ui;
 
 use crate::app::Exchange;
 use crate::error::ApiError;
+use crate::remote_access::check_swarm_data;
 use crate::reply::Answer;
 
 const GET: &str = "GET";
@@ -23,6 +24,9 @@ const POST: &str = "POST";
 
 /// Answers the requests below `/swarm` that are not part of Docker's API.
 pub(crate) async fn answer(x: Exchange, segments: &[&str]) -> Answer {
+    if let ["swarm", "backup" | "bundle" | "flows" | "look" | "stats" | "trace"] = segments {
+        check_swarm_data(&x)?;
+    }
     let method = x.request.method().clone();
     match (method.as_str(), segments) {
         (POST, ["swarm", "backup"]) => swarm::backup(x).await,
@@ -47,7 +51,7 @@ pub(crate) async fn answer(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "images", "adopt"]) => images::node::answer_adopt(x).await,
         (POST, ["swarm", "images", "find"]) => images::node::answer_find(x).await,
         (POST, ["swarm", "images", "keep"]) => images::node::answer_keep(x).await,
-        (GET, ["swarm", "projects", name]) => projects::inventory(x, name).await,
+        (POST, ["swarm", "projects", name, "inventory"]) => projects::inventory(x, name).await,
         (POST, ["swarm", "projects", "retire"]) => projects::retire(x).await,
         (POST, ["swarm", "projects", "check"]) => stack_check::answer(x).await,
         (GET, ["swarm", "flows"]) => policy::flows(x).await,

@@ -24,6 +24,7 @@ use tokio::time::timeout;
 use super::images;
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
+use crate::remote_access::RemoteAccess;
 use crate::reply::{self, Answer};
 use crate::{body, other_node};
 
@@ -33,6 +34,7 @@ const DEFAULT_RETRIES: u64 = 3;
 const NODES_AT_ONCE: usize = 16;
 const NODE_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Returns the containers and volumes of all nodes. The route takes POST, so that a read-only socket proxy blocks it.
 pub(super) async fn inventory(x: Exchange, project: &str) -> Answer {
     let tables = x.app.tables().await?;
     let requests: Vec<_> =
@@ -44,7 +46,7 @@ pub(super) async fn inventory(x: Exchange, project: &str) -> Answer {
         pushed_tags: tags
             .map(|(name, tag)| (name.clone(), tag.contents.values().cloned().collect()))
             .collect(),
-        lacks_remote_access: !x.app.remote_containers,
+        lacks_remote_access: RemoteAccess::of_option(&x.app) != RemoteAccess::Allowed,
     })
 }
 
@@ -65,7 +67,7 @@ pub(super) async fn retire(mut x: Exchange) -> Answer {
     let Replaced { node, kind, id } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     let node = &find_node(&tables, &node)?.id;
-    other_node::check_file_access(&x.app, node)?;
+    RemoteAccess::of_option(&x.app).check_files(&x.app, node)?;
     let id = escaped(&id);
     let (method, path, body) = match kind {
         ReplacedKind::ComposeContainer => (
@@ -142,7 +144,9 @@ async fn ask_engine(
             let is_neighbor =
                 container.networks.iter().any(|name| found.networks.contains_key(name));
             let is_relevant = is_neighbor || container.is_running;
-            if is_relevant && (found.is_local || app.remote_containers) {
+            if is_relevant
+                && (found.is_local || RemoteAccess::of_option(app) == RemoteAccess::Allowed)
+            {
                 found.containers.push(container);
             }
             continue;

@@ -24,7 +24,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::app::{App, Exchange};
-use crate::other_node::{self, check_file_access, check_remote_access};
+use crate::other_node;
+use crate::remote_access::RemoteAccess;
 use crate::reply::{self, Answer};
 use crate::stream::upgraded;
 
@@ -38,17 +39,18 @@ pub(crate) async fn list(x: Exchange) -> Answer {
     if x.query.get("sizes") == "false" {
         return reply::ok(&coordinator::listed(&tables));
     }
-    reply::ok(&coordinator::list(&swarm(&x.app), &tables).await)
+    let swarm = swarm(&x);
+    reply::ok(&coordinator::list(&swarm, &tables).await)
 }
 
 /// Moves volumes, and answers with a line of JSON for each step. A client that leaves ends the move.
 pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
     let request: MoveRequest = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    check_remote_access(&x.app)?;
+    RemoteAccess::of_request(&x).check_remote_files()?;
     let plan = coordinator::plan(&tables, request)?;
     let (lines_tx, lines_rx) = mpsc::channel(LINES_QUEUED_MAX);
-    x.app.tracker.spawn(coordinator::move_volumes(swarm(&x.app), plan, lines_tx));
+    x.app.tracker.spawn(coordinator::move_volumes(swarm(&x), plan, lines_tx));
     let began = Instant::now();
     reply::lines(unfold(lines_rx, move |lines| next_line(lines, began)))
 }
@@ -91,8 +93,8 @@ async fn acceptance(app: &App, before: &Tables, volume: &str) -> Answer {
 pub(crate) async fn export(mut x: Exchange) -> Answer {
     let request = x.typed_body().await?;
     let node = coordinator::export_source(&*x.app.tables().await?, &request)?;
-    check_file_access(&x.app, &node)?;
-    let swarm = swarm(&x.app);
+    RemoteAccess::of_request(&x).check_files(&x.app, &node)?;
+    let swarm = swarm(&x);
     upgraded(x, move |client| coordinator::export(swarm, request, node, TokioIo::new(client)))
 }
 
@@ -100,9 +102,9 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
     let request = x.typed_body().await?;
     let tables = x.app.tables().await?;
     let node = coordinator::import_target(&tables, &request)?;
-    check_file_access(&x.app, &node)?;
+    RemoteAccess::of_request(&x).check_files(&x.app, &node)?;
     let plan = coordinator::plan_import(&tables, &request, &node)?;
-    let swarm = swarm(&x.app);
+    let swarm = swarm(&x);
     upgraded(x, move |client| coordinator::import(swarm, request, plan, TokioIo::new(client)))
 }
 
@@ -116,7 +118,7 @@ pub(crate) async fn prune(mut x: Exchange) -> Answer {
     let CopyReference { volume, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     let node = find_node_preferring_ready(&tables, &node)?;
-    check_file_access(&x.app, &node.id)?;
+    RemoteAccess::of_request(&x).check_files(&x.app, &node.id)?;
     reply::ok(&coordinator::prune(&swarm_as_asked(&x), &tables, &volume, node).await?)
 }
 
@@ -136,11 +138,11 @@ pub(crate) async fn answer_pass(mut x: Exchange) -> Answer {
     })
 }
 
-fn swarm(app: &Arc<App>) -> Swarm {
+fn swarm(x: &Exchange) -> Swarm {
     Swarm {
-        manager: app.clone(),
-        nodes: app.clone(),
-        cancel: app.cancel.clone(),
+        manager: x.app.clone(),
+        nodes: Arc::new(RequestNodes { app: x.app.clone(), access: RemoteAccess::of_request(x) }),
+        cancel: x.app.cancel.clone(),
         wait_limit: VOLUME_WAIT_MAX,
     }
 }
@@ -150,7 +152,7 @@ fn swarm(app: &Arc<App>) -> Swarm {
 fn swarm_as_asked(x: &Exchange) -> Swarm {
     let waits = !x.query.has("wait") || x.query.is_on("wait");
     let wait_limit = if waits { VOLUME_WAIT_MAX } else { Duration::ZERO };
-    Swarm { wait_limit, ..swarm(&x.app) }
+    Swarm { wait_limit, ..swarm(x) }
 }
 
 #[async_trait]
@@ -172,13 +174,21 @@ impl Manager for App {
     }
 }
 
+/// The nodes, as far as one request may reach them.
+struct RequestNodes {
+    app: Arc<App>,
+    access: RemoteAccess,
+}
+
 #[async_trait]
-impl Nodes for App {
+impl Nodes for RequestNodes {
     async fn command(&self, node: &NodeId, command: VolumeCommand) -> Result<Value, NodeError> {
-        if other_node::is_other(self, node) {
-            other_node::post(self, node, "/swarm/volumes/order", &command).await.map_err(node_error)
+        if other_node::is_other(&self.app, node) {
+            other_node::post(&self.app, node, "/swarm/volumes/order", &command)
+                .await
+                .map_err(node_error)
         } else {
-            self.control.volume_command(command).await.map_err(node_error)
+            self.app.control.volume_command(command).await.map_err(node_error)
         }
     }
 
@@ -188,13 +198,18 @@ impl Nodes for App {
         pass: VolumePass,
     ) -> Result<Box<dyn ByteStream>, NodeError> {
         // An export that has waited for a move reads from another node than its route has checked.
-        check_file_access(self, node).map_err(node_error)?;
-        if other_node::is_other(self, node) {
-            let upgrade =
-                other_node::upgrade(self, node, RelayShare::Commands, "/swarm/volumes/pass", &pass);
+        self.access.check_files(&self.app, node).map_err(node_error)?;
+        if other_node::is_other(&self.app, node) {
+            let upgrade = other_node::upgrade(
+                &self.app,
+                node,
+                RelayShare::Commands,
+                "/swarm/volumes/pass",
+                &pass,
+            );
             Ok(Box::new(upgrade.await.map_err(node_error)?))
         } else {
-            Ok(Box::new(self.control.volume_pass(pass).await.map_err(node_error)?))
+            Ok(Box::new(self.app.control.volume_pass(pass).await.map_err(node_error)?))
         }
     }
 }

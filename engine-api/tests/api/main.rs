@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_engine_api::{EngineConfig, serve};
+use swarmnet_engine_api::{EngineConfig, RemoteContainers, serve};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 use tokio::task::JoinSet;
@@ -83,7 +83,7 @@ impl Bed {
         let config = EngineConfig {
             socket: self.engine_socket.clone(),
             swarmnet_version: "0.1.0".to_owned(),
-            remote_containers: true,
+            remote_containers: RemoteContainers::HostCallers,
             exec_records: self.dir.path().join("execs"),
         };
         self.tasks.spawn(serve(listener, self.control.clone(), config, self.cancel.clone()));

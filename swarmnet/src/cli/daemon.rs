@@ -128,8 +128,8 @@ pub(crate) struct DaemonArgs {
     /// Listen address for the web UI, such as `10.0.0.1:8443` [default: daemon socket only]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_UI_ADDR")]
     pub(crate) ui_addr: Option<String>,
-    /// Let exec, cp, logs, inspect, captures, port forwarding, image push, and volume move, export, import and prune on this manager reach other nodes [default: true]
-    #[arg(long, value_name = "BOOL", env = "SWARMNET_REMOTE_CONTAINERS")]
+    /// Who reaches the containers and volumes of other nodes through this manager: `auto` for all callers except those in containers, `true` for all, `false` for none, which also stops image push [default: auto]
+    #[arg(long, value_name = "MODE", env = "SWARMNET_REMOTE_CONTAINERS")]
     pub(crate) remote_containers: Option<String>,
     /// Listen address for the Docker API with mutual TLS, such as `:2376` [default: none]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_TLS_ADDR")]

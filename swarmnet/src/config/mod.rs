@@ -16,6 +16,7 @@ use clap::ValueEnum;
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::inputs::node_rules::{BadPort, NodeRules};
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
+use swarmnet_engine_api::RemoteContainers;
 use swarmnet_model::labels::value::prefixes;
 use swarmnet_model::spelling;
 use toml::Spanned;
@@ -94,7 +95,7 @@ pub(crate) struct Config {
     pub(crate) firewall: Option<FirewallMode>,
     /// `None` to serve the API only on the socket.
     pub(crate) tcp_api: Option<TcpApi>,
-    pub(crate) remote_containers: bool,
+    pub(crate) remote_containers: RemoteContainers,
     pub(crate) image_cleanup: bool,
     pub(crate) image_max_age: Duration,
     /// `None` to choose a free range.
@@ -213,8 +214,7 @@ impl Config {
             node_rules: node_rules(args, file)?,
             firewall: firewall(args, file)?,
             tcp_api: tcp_api(args, file)?,
-            remote_containers: switch("remote-containers", args.remote_containers.as_ref(), file)?
-                .unwrap_or(true),
+            remote_containers: remote_containers(args, file)?,
             image_cleanup: switch("image-cleanup", args.image_cleanup.as_ref(), file)?
                 .unwrap_or(true),
             image_max_age: image_max_age(text(&args.image_max_age, "image-max-age", "168h"))?,
@@ -302,16 +302,39 @@ fn ipv6_egress(args: &DaemonArgs, file: &FileOptions) -> Result<bool, ConfigErro
     }
 }
 
+fn remote_containers(
+    args: &DaemonArgs,
+    file: &FileOptions,
+) -> Result<RemoteContainers, ConfigError> {
+    let key = "remote-containers";
+    let value = given(args.remote_containers.as_ref(), key, file);
+    let Some(value) = value.filter(|value| !value.eq_ignore_ascii_case("auto")) else {
+        return Ok(RemoteContainers::HostCallers);
+    };
+    match boolean(&value) {
+        Some(true) => Ok(RemoteContainers::AllCallers),
+        Some(false) => Ok(RemoteContainers::NoCallers),
+        None => Err(ConfigError::NoChoice { key, value, choices: "auto, true, false".to_owned() }),
+    }
+}
+
 fn switch(
     key: &'static str,
     flag: Option<&String>,
     file: &FileOptions,
 ) -> Result<Option<bool>, ConfigError> {
     let Some(value) = given(flag, key, file) else { return Ok(None) };
-    match value.to_lowercase().as_str() {
-        "false" | "no" | "off" | "0" => Ok(Some(false)),
-        "true" | "yes" | "on" | "1" => Ok(Some(true)),
-        _ => Err(ConfigError::NoChoice { key, value, choices: "true, false".to_owned() }),
+    match boolean(&value) {
+        Some(is_on) => Ok(Some(is_on)),
+        None => Err(ConfigError::NoChoice { key, value, choices: "true, false".to_owned() }),
+    }
+}
+
+fn boolean(text: &str) -> Option<bool> {
+    match text.to_lowercase().as_str() {
+        "false" | "no" | "off" | "0" => Some(false),
+        "true" | "yes" | "on" | "1" => Some(true),
+        _ => None,
     }
 }
 
@@ -648,6 +671,20 @@ mod tests {
         };
         let texts = ["", "ipv6-egress = true", "ipv6_egress = \"No\"", "ipv6-egress = \"nat\""];
         assert_eq!(texts.map(is_on), [Some(false), Some(true), Some(false), None]);
+    }
+
+    #[test]
+    fn containers_reach_other_nodes_only_if_the_option_is_true() {
+        for (text, expected) in [
+            ("", Some(RemoteContainers::HostCallers)),
+            ("remote-containers = \"Auto\"", Some(RemoteContainers::HostCallers)),
+            ("remote-containers = true", Some(RemoteContainers::AllCallers)),
+            ("remote-containers = \"off\"", Some(RemoteContainers::NoCallers)),
+            ("remote-containers = \"some\"", None),
+        ] {
+            let value = remote_containers(&DaemonArgs::default(), &file(text).unwrap());
+            assert_eq!(value.ok(), expected, "{text}");
+        }
     }
 
     #[test]

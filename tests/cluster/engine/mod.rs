@@ -1,6 +1,7 @@
 //! Cases about the Docker Engine beside swarmnet: its API and socket, plain containers.
 
 pub(crate) mod attach;
+pub(crate) mod callers;
 pub(crate) mod compose;
 pub(crate) mod cut_streams;
 pub(crate) mod docker_socket;
@@ -30,6 +31,7 @@ pub(crate) const CASES: &[Case] = &[
     full("versions_a_prune_spares_named_volumes", Shared(versions::a_prune_spares_named_volumes)).matrix(),
     full("versions_newer_wishes_reach_the_engine", Shared(versions::newer_wishes_reach_the_engine)).matrix(),
     full("containers_of_other_nodes_are_at_hand", Shared(elsewhere::containers_are_at_hand)).matrix(),
+    full("callers_in_containers_reach_only_their_node", Destructive(callers::in_containers_reach_only_their_node)),
     full("cut_streams_are_complete_or_fail", Destructive(cut_streams::are_complete_or_fail)),
     full("cut_streams_are_not_confused_with_early_ends", Shared(cut_streams::are_not_confused_with_early_ends)).matrix(),
     full("exec_logs_and_build_pass_through", Shared(pass_through::exec_logs_and_build_pass_through)).matrix(),

@@ -25,6 +25,7 @@ use crate::app::{App, Exchange};
 use crate::body::{self, BoxError};
 use crate::error::ApiError;
 use crate::other_node;
+use crate::remote_access::RemoteAccess;
 use crate::reply::{self, Answer};
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -32,7 +33,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
     let FetchRequest { node, pushed } = x.typed_body().await?;
-    other_node::check_remote_access(&x.app)?;
+    RemoteAccess::of_option(&x.app).check_remote_files()?;
     bring(&x.app, &node, &pushed).await?;
     reply::ok(&())
 }

@@ -25,6 +25,7 @@ use super::transfer::{self, unless_stalled};
 use super::{copies, fetch};
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
+use crate::remote_access::RemoteAccess;
 use crate::reply::Answer;
 use crate::{other_node, reply};
 
@@ -34,7 +35,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 pub(crate) async fn push(mut x: Exchange) -> Answer {
     let request: PushRequest = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    other_node::check_remote_access(&x.app)?;
+    RemoteAccess::of_option(&x.app).check_remote_files()?;
     let name = tagged(&request.image)?;
     let own_id = x.app.control.local_node().node_id;
     let source = own_id

@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{node, target};
 use crate::app::{App, Exchange};
+use crate::remote_access::RemoteAccess;
 use crate::reply::Answer;
 use crate::stream::{ByteStream, upgraded};
 
@@ -33,18 +34,19 @@ const RECORDS_QUEUED_MAX: usize = 32;
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
     let request: CaptureRequest = x.typed_body().await?;
     let app = Arc::clone(&x.app);
+    let access = RemoteAccess::of_request(&x);
     let tables = x.app.tables().await?;
     let tasks = target::find(&tables, &request.target)?;
     let peer = request.peer.as_ref().map(|peer| target::peer(&tables, &tasks, peer)).transpose()?;
     // One node in reach is enough.
     nodes(&tables, &tasks)
         .values()
-        .map(|host| node::check(&app, host))
+        .map(|host| node::check(&app, access, host))
         .reduce(Result::or)
         .transpose()?;
     tracing::info!(?request, "capturing packets");
     upgraded(x, move |client| {
-        serve(app, CaptureCommand { tasks, peer, port: request.port }, client)
+        serve(app, access, CaptureCommand { tasks, peer, port: request.port }, client)
     })
 }
 
@@ -56,10 +58,15 @@ fn nodes(tables: &Tables, selector: &TaskSelector) -> BTreeMap<NodeId, Arc<Node>
         .collect()
 }
 
-async fn serve(app: Arc<App>, command: CaptureCommand, client: Upgraded) -> io::Result<()> {
+async fn serve(
+    app: Arc<App>,
+    access: RemoteAccess,
+    command: CaptureCommand,
+    client: Upgraded,
+) -> io::Result<()> {
     let (mut from_client, to_client) = split(TokioIo::new(client));
     let (records, mut queue) = mpsc::channel(RECORDS_QUEUED_MAX);
-    let capture = Capture { app, command, records, stop: CancellationToken::new() };
+    let capture = Capture { app, access, command, records, stop: CancellationToken::new() };
     let following = async move {
         let stopping = async {
             let _closed = from_client.read_u8().await;
@@ -75,6 +82,7 @@ async fn serve(app: Arc<App>, command: CaptureCommand, client: Upgraded) -> io::
 
 struct Capture {
     app: Arc<App>,
+    access: RemoteAccess,
     command: CaptureCommand,
     records: mpsc::Sender<Bytes>,
     stop: CancellationToken,
@@ -122,15 +130,13 @@ impl Capture {
         while !self.stop.is_cancelled()
             && let Some(node) = self.node(&id)
         {
-            let why =
-                match node::open(&self.app, &node, StreamCommand::Capture(self.command.clone()))
-                    .await
-                {
-                    Ok((stream, _place)) => {
-                        self.pass_on(stream).await.err().map(|error| error.to_string())
-                    }
-                    Err(error) => (!is_in_gap).then(|| error.message().to_owned()),
-                };
+            let command = StreamCommand::Capture(self.command.clone());
+            let why = match node::open(&self.app, self.access, &node, command).await {
+                Ok((stream, _place)) => {
+                    self.pass_on(stream).await.err().map(|error| error.to_string())
+                }
+                Err(error) => (!is_in_gap).then(|| error.message().to_owned()),
+            };
             if let Some(why) = why {
                 let gap = Record::Gap(format!("packets on {} are missing: {why}", node.hostname()));
                 is_in_gap = self.records.send(gap.encode(&[]).into()).await.is_ok();

@@ -15,6 +15,7 @@ use super::{frames, node, target};
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::other_node;
+use crate::remote_access::RemoteAccess;
 use crate::reply::{self, Answer};
 use crate::stream::{ByteStream, copy, upgraded};
 
@@ -31,13 +32,14 @@ struct Connection {
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
     let request: ForwardRequest = x.typed_body().await?;
+    let access = RemoteAccess::of_request(&x);
     if !x.request.headers().contains_key(UPGRADE) {
-        choose(&x.app, &request.target).await?;
+        choose(&x.app, access, &request.target).await?;
         return reply::empty(StatusCode::OK);
     }
     let began = Instant::now();
     let Connection { stream, is_framed, place } = loop {
-        match connect(&x.app, &request).await {
+        match connect(&x.app, access, &request).await {
             Err(error)
                 if error.status() == StatusCode::SERVICE_UNAVAILABLE
                     && began.elapsed() < SUCCESSOR =>
@@ -53,31 +55,44 @@ pub(crate) async fn answer(mut x: Exchange) -> Answer {
     })
 }
 
-async fn connect(app: &App, request: &ForwardRequest) -> Result<Connection, ApiError> {
+async fn connect(
+    app: &App,
+    access: RemoteAccess,
+    request: &ForwardRequest,
+) -> Result<Connection, ApiError> {
     let ForwardRequest { target, port } = request;
     let none = || ApiError::unavailable(format!("{target} has no running task"));
-    let (task, node) = choose(app, target).await?.ok_or_else(none)?;
+    let (task, node) = choose(app, access, target).await?.ok_or_else(none)?;
     let command = StreamCommand::Connect { task: task.clone(), port: *port };
     let is_framed = other_node::is_other(app, &node.id);
     let (stream, place) = if is_framed {
-        node::open_framed(app, &node, &command).await?
+        node::open_framed(app, access, &node, &command).await?
     } else {
-        node::open(app, &node, command).await?
+        node::open(app, access, &node, command).await?
     };
     tracing::info!(name = target, %task, %port, node = node.hostname(), "forwarding a connection");
     Ok(Connection { stream, is_framed, place })
 }
 
 /// Returns the running task with the lowest slot, so that all connections of a client meet the same replica.
-async fn choose(app: &App, name: &str) -> Result<Option<(TaskId, Arc<Node>)>, ApiError> {
+async fn choose(
+    app: &App,
+    access: RemoteAccess,
+    name: &str,
+) -> Result<Option<(TaskId, Arc<Node>)>, ApiError> {
     let tables = app.tables().await?;
     let selector = target::find(&tables, name)?;
     let running = target::tasks(&tables, &selector).filter(|task| task.is_running());
     let placed = running.filter_map(|task| Some((task, tables.nodes.get(task.node_id.as_ref()?)?)));
     let first = placed.min_by_key(|(task, at)| {
-        (node::check(app, at).is_err(), at.status.state == NodeState::Down, task.slot, &at.id)
+        (
+            node::check(app, access, at).is_err(),
+            at.status.state == NodeState::Down,
+            task.slot,
+            &at.id,
+        )
     });
     first
-        .map(|(task, at)| node::check(app, at).map(|()| (task.id.clone(), Arc::clone(at))))
+        .map(|(task, at)| node::check(app, access, at).map(|()| (task.id.clone(), Arc::clone(at))))
         .transpose()
 }

@@ -13,16 +13,14 @@ use super::frames;
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::other_node;
+use crate::remote_access::RemoteAccess;
 use crate::reply::Answer;
 use crate::stream::{ByteStream, copy, upgraded};
 
-/// Checks that this manager may request streams from a node.
-pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
-    let host = node.hostname();
-    if other_node::is_other(app, &node.id) && !app.remote_containers {
-        Err(ApiError::forbidden(format!(
-            "the task is on {host}, and this node's option remote-containers is false"
-        )))
+/// Checks that a request may open streams on a node.
+pub(super) fn check(app: &App, access: RemoteAccess, node: &Node) -> Result<(), ApiError> {
+    if other_node::is_other(app, &node.id) {
+        access.check(&format!("the task is on {}", node.hostname()))
     } else {
         Ok(())
     }
@@ -31,10 +29,11 @@ pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
 /// Returns a stream, with its place among those of this manager.
 pub(super) async fn open(
     app: &App,
+    access: RemoteAccess,
     node: &Node,
     command: StreamCommand,
 ) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
-    let place = reserve(app, node)?;
+    let place = reserve(app, access, node)?;
     let stream = if other_node::is_other(app, &node.id) {
         request(app, node, "/swarm/task-stream", &command).await?
     } else {
@@ -46,15 +45,16 @@ pub(super) async fn open(
 /// Like [`open`], for a connection in frames to a task of another node.
 pub(super) async fn open_framed(
     app: &App,
+    access: RemoteAccess,
     node: &Node,
     command: &StreamCommand,
 ) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
-    let place = reserve(app, node)?;
+    let place = reserve(app, access, node)?;
     Ok((request(app, node, "/swarm/task-connection", command).await?, place))
 }
 
-fn reserve(app: &App, node: &Node) -> Result<OwnedSemaphorePermit, ApiError> {
-    check(app, node)?;
+fn reserve(app: &App, access: RemoteAccess, node: &Node) -> Result<OwnedSemaphorePermit, ApiError> {
+    check(app, access, node)?;
     Arc::clone(&app.task_streams).try_acquire_owned().map_err(|_| {
         let text = format!(
             "this manager already has {TASK_STREAMS_PER_MANAGER_MAX} connections and captures open"

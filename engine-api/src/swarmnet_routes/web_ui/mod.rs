@@ -22,6 +22,7 @@ use http::{Method, StatusCode};
 
 use crate::app::Exchange;
 use crate::error::ApiError;
+use crate::remote_access::check_swarm_data;
 use crate::reply::{self, Answer};
 
 /// Answers requests below `/ui`.
@@ -29,6 +30,7 @@ pub(crate) async fn answer(x: Exchange, segments: &[&str]) -> Answer {
     if x.request.method() != Method::GET {
         return Err(ApiError::page_not_found());
     }
+    check_swarm_data(&x)?;
     match segments {
         ["ui"] => to_page(),
         ["ui", "events"] => events::stream(x).await,

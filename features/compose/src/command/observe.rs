@@ -34,7 +34,7 @@ pub(super) fn of_stack<T: DeserializeOwned>(
 }
 
 pub(super) fn inventory(host: &impl Host, project: &str) -> anyhow::Result<Inventory> {
-    host.ask(&format!("GET /swarm/projects/{}", escaped(project)))
+    host.ask(&format!("POST /swarm/projects/{}/inventory", escaped(project)))
 }
 
 fn matching_nodes(
