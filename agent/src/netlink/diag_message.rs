@@ -2,7 +2,7 @@
 //!
 //! Integers are in host order, ports and addresses in network order.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 
 use swarmnet_ebpf::abi::PLACEHOLDER_MARK;
 use swarmnet_ebpf::alias::host_alias;
@@ -28,9 +28,12 @@ const NLM_F_DUMP: u16 = 0x300;
 /// `struct inet_diag_msg`; attributes follow.
 const ANSWER: usize = 72;
 const SEND_QUEUE_IN_ANSWER: usize = 60;
+const USER_IN_ANSWER: usize = 64;
 const INODE_IN_ANSWER: usize = 68;
 /// Position of `idiag_if` in the id of a socket.
 const INTERFACE_IN_ID: usize = 36;
+/// Cookie in the id of a request that matches any socket.
+const NO_COOKIE: [u8; 8] = [0xff; 8];
 const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
 const INET_DIAG_MARK: u16 = 15;
@@ -145,6 +148,21 @@ pub fn dump_listeners(family: u8, protocol: u8) -> Vec<u8> {
     request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, (family, protocol), states, &[0; ID])
 }
 
+/// Returns the request for the one TCP socket with these ends. It may be an IPv6 socket with mapped addresses.
+pub fn find_tcp(local: SocketAddrV4, peer: SocketAddrV4) -> Vec<u8> {
+    let mut id = Vec::with_capacity(ID);
+    id.extend(local.port().to_be_bytes());
+    id.extend(peer.port().to_be_bytes());
+    for end in [local, peer] {
+        id.extend(end.ip().octets());
+        id.extend([0; 12]); // the rest of an IPv6 address
+    }
+    id.extend([0; 4]); // no device
+    id.extend(NO_COOKIE);
+    let id = array(&id, 0).expect("the id is complete");
+    request(SOCK_DIAG_BY_FAMILY, 0, (AF_INET, TCP), 0, &id)
+}
+
 /// Returns the request that destroys the TCP socket of an answer. The cookie in its id protects a
 /// later socket with the same addresses.
 pub fn destroy_tcp(body: &[u8]) -> Option<Vec<u8>> {
@@ -203,6 +221,12 @@ fn next<S>(bytes: &[u8], read: impl Fn(&[u8]) -> Option<S>) -> Option<(DiagMessa
 /// Reads the number of bytes that a TCP connection's peer has yet to acknowledge; a FIN counts as one.
 pub fn send_queue(body: &[u8]) -> Option<u32> {
     array(body, SEND_QUEUE_IN_ANSWER).map(u32::from_ne_bytes)
+}
+
+/// Reads the id of the user who owns a socket. A closed socket has no inode, and may be reported as root's.
+pub fn owner(body: &[u8]) -> Option<u32> {
+    let inode = u32::from_ne_bytes(array(body, INODE_IN_ANSWER)?);
+    array(body, USER_IN_ANSWER).map(u32::from_ne_bytes).filter(|_| inode != 0)
 }
 
 /// Reads a TCP connection.

@@ -5,6 +5,7 @@
 //! at most [`CALL_TIMEOUT`] per answer of the kernel.
 
 use std::io::{self, ErrorKind};
+use std::net::SocketAddrV4;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
 
@@ -65,6 +66,28 @@ impl SockDiag {
     /// As [`Self::tcp_connections`].
     pub fn tcp_infos(&self) -> io::Result<Vec<TcpInfo>> {
         self.of_both_families(diag_message::dump_tcp_infos, diag_message::tcp_info)
+    }
+
+    /// Returns the id of the user whose TCP socket has these ends; `None` if no process has it open.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub fn tcp_owner(&self, local: SocketAddrV4, peer: SocketAddrV4) -> io::Result<Option<u32>> {
+        // Without such a connection, the kernel answers with a listener on that port.
+        let ends = TcpConnection { local: local.into(), peer: peer.into() };
+        let read = |body: &[u8]| {
+            diag_message::owner(body).filter(|_| diag_message::tcp_connection(body) == Some(ends))
+        };
+        self.send(&diag_message::find_tcp(local, peer))?;
+        match self.receive(read)?.pop() {
+            Some(DiagMessage::Socket(user)) => Ok(Some(user)),
+            Some(DiagMessage::Answer(number)) if number != Errno::ENOENT as i32 => {
+                Err(io::Error::from_raw_os_error(number))
+            }
+            Some(DiagMessage::Answer(_) | DiagMessage::Other | DiagMessage::Done) | None => {
+                Ok(None)
+            }
+        }
     }
 
     /// Returns the number of bytes that closed TCP connections have yet to deliver.

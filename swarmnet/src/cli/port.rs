@@ -12,7 +12,8 @@ pub(crate) enum PortAction {
     /// Forward a TCP port on this manager's 127.0.0.1 to a service
     ///
     /// The port does not have to be published. Connections go to the running task with the lowest
-    /// slot, on any node, and appear to come from 127.0.0.1. Press Ctrl-C to stop.
+    /// slot, on any node, and appear to come from 127.0.0.1. Only you and root can connect. Press
+    /// Ctrl-C to stop.
     #[command(
         after_help = "Example:\n  swarmnet port forward db 15432:5432\n  swarmnet port forward --stdio db.2 5432"
     )]

@@ -1,18 +1,21 @@
 //! `swarmnet port forward`: a stream through the daemon for each connection, so that no failure ends the listener.
+//!
+//! The task sees each client as 127.0.0.1, which some databases trust. So other users of the host are refused.
 
 use std::fs::File;
 use std::io;
-use std::net::{self, Ipv4Addr};
+use std::net::{self, Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail, ensure};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nix::sys::socket::{Shutdown, shutdown};
-use nix::unistd::{dup2_stderr, dup2_stdout};
+use nix::unistd::{dup2_stderr, dup2_stdout, geteuid};
 use serde_json::Value;
 use socket2::SockRef;
+use swarmnet_agent::netlink::sock_diag::SockDiag;
 use swarmnet_docker_client::transport::Upgraded;
 use swarmnet_engine_api::forward_connection;
 use swarmnet_model::diagnostics::task_stream::ForwardRequest;
@@ -31,6 +34,7 @@ const ROUTE: &str = "POST /swarm/port/connect";
 const OPENING_MAX: usize = 8;
 /// Connections at a time, with two descriptors each; further ones wait in the backlog.
 const CONNECTIONS_MAX: usize = 500;
+const ROOT: u32 = 0;
 
 pub(super) fn run(args: &ForwardArgs) -> anyhow::Result<()> {
     let request = ForwardRequest { target: args.service.clone(), port: args.ports.1 };
@@ -61,10 +65,12 @@ async fn listen(
         listener.local_addr()?,
         plain(&args.service)
     );
+    let users = admitted_users();
     let serve = async |mut client: TcpStream| {
         client.set_nodelay(true)?;
         // Until the task's output is complete, closing the socket resets it, even if this process is killed.
         SockRef::from(&client).set_linger(Some(Duration::ZERO))?;
+        check_user(&client, &users)?;
         let daemon = open().await?;
         let (from_client, to_client) = client.split();
         // The client knows how its connection has ended.
@@ -82,6 +88,28 @@ async fn listen(
     }
 }
 
+/// Returns the ids of root and of this command's user. Under sudo, that is also the user who has typed it, to whom
+/// the sockets of `ssh -L` belong.
+fn admitted_users() -> Vec<u32> {
+    let mut users = vec![ROOT, geteuid().as_raw()];
+    users.extend(std::env::var("SUDO_UID").ok().and_then(|id| id.parse::<u32>().ok()));
+    users
+}
+
+/// Refuses a client unless one of these users has its socket open.
+fn check_user(client: &TcpStream, users: &[u32]) -> anyhow::Result<()> {
+    let (SocketAddr::V4(from), SocketAddr::V4(to)) = (client.peer_addr()?, client.local_addr()?)
+    else {
+        bail!("the client does not use IPv4");
+    };
+    let owner = SockDiag::open().and_then(|sockets| sockets.tcp_owner(from, to));
+    let user = owner
+        .context("asking the kernel for the client's user")?
+        .context("the client has already closed its socket, so its user is unknown; use --stdio")?;
+    ensure!(users.contains(&user), "it comes from user {user}, but only you and root may connect");
+    Ok(())
+}
+
 fn half_close(client: WriteHalf<'_>) -> io::Result<()> {
     let socket = SockRef::from(client.as_ref());
     socket.set_linger(None)?;
@@ -97,4 +125,29 @@ fn close_output() -> io::Result<()> {
     let _no_socket = shutdown(io::stdout().as_raw_fd(), Shutdown::Write);
     let null = File::options().write(true).open("/dev/null")?;
     Ok(dup2_stdout(&null).and(dup2_stderr(&null))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_client_needs_an_open_socket_of_an_admitted_user() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (accepted, _) = listener.accept().await.unwrap();
+        let own = geteuid().as_raw();
+        check_user(&accepted, &admitted_users()).unwrap();
+        let refusal = check_user(&accepted, &[own + 1]).unwrap_err().to_string();
+        assert!(refusal.contains(&format!("from user {own},")), "{refusal}");
+
+        client.shutdown().await.unwrap();
+        check_user(&accepted, &[own]).unwrap();
+
+        drop(client);
+        let refusal = check_user(&accepted, &[ROOT, own]).unwrap_err().to_string();
+        assert!(refusal.contains("has already closed"), "{refusal}");
+    }
 }

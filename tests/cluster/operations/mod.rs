@@ -65,6 +65,7 @@ pub(crate) const CASES: &[Case] = &[
     full("capture_counts_what_a_slow_reader_loses", Shared(capture::counts_what_a_slow_reader_loses)),
     full("port_forward_serves_a_pool_beside_exec", Shared(forward::serves_a_pool_beside_exec)),
     full("port_forward_passes_half_closes_on", Shared(forward::passes_half_closes_on)),
+    full("port_forward_serves_only_its_user_and_root", Shared(forward::serves_only_its_user_and_root)),
     full("port_forward_serves_psql_and_pg_dump", Destructive(forward::serves_psql_and_pg_dump)),
     full("task_streams_are_complete_or_fail", Destructive(task_streams::cuts::are_complete_or_fail)),
     full("task_streams_are_guarded_and_logged", Destructive(task_streams::are_guarded_and_logged)),

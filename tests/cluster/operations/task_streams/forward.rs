@@ -41,6 +41,24 @@ pub(crate) fn serves_a_pool_beside_exec(lab: &Lab) {
     });
 }
 
+pub(crate) fn serves_only_its_user_and_root(lab: &Lab) {
+    lab.create(&format!("--name web {ON_NODE02} whoami"));
+    let is_served = |user: u32| {
+        let curl = "curl -sf -m 20 --noproxy '*' http://127.0.0.1:15432/";
+        lab.sh("master", &format!("setpriv --reuid {user} --regid {user} --clear-groups {curl}"))
+            .ok()
+    };
+    let sudo_user = 4711;
+    let command = Background::with_variables(
+        lab,
+        &format!("SUDO_UID={sudo_user}"),
+        "port forward web 15432:80",
+    );
+    command.await_text("Forwarding 127.0.0.1:15432", 1);
+    assert_eq!([0, sudo_user, 65534].map(is_served), [true, true, false]);
+    command.await_text("from user 65534", 1);
+}
+
 /// Sends megabytes and closes that direction, before or after it has slowly read those of the other side.
 fn talk(mut socket: TcpStream, begins: bool) {
     let data = Vec::from_iter((0..3_000_000_u32).flat_map(u32::to_be_bytes));

@@ -20,8 +20,12 @@ struct Background<'l> {
 
 impl<'l> Background<'l> {
     fn start(lab: &'l Lab, line: &str) -> Self {
+        Self::with_variables(lab, "", line)
+    }
+
+    fn with_variables(lab: &'l Lab, variables: &str, line: &str) -> Self {
         let line = format!(
-            "{}/swarmnet >/run/background 2>&1 </dev/null {line} & echo $!",
+            "{variables} {}/swarmnet >/run/background 2>&1 </dev/null {line} & echo $!",
             binaries().display()
         );
         Self { lab, pid: lab.sh("master", &line).stdout.trim().to_owned() }
