@@ -8,7 +8,7 @@ USAGE="usage: install.sh [OPTION…] [DIRECTORY | URL]
 Gets the file for this host from DIRECTORY or the base URL (default: this script's directory), verifies it,
 runs its check-config, and installs it. Containers keep running.
 
-  --key FILE       public key that must have signed SHA256SUMS
+  --key FILE       public key that must have signed SHA256SUMS; required for an http:// URL
   --format FORMAT  deb, rpm or tar (default: the installed one, otherwise detected from the package manager)
   --check          stop after check-config
   --force          install even if check-config fails or a newer version is installed
@@ -38,6 +38,9 @@ read_arguments() {
         shift
     done
     [ -n "$source" ] || fail "name the folder or the URL of the release files"
+    case $source in
+        http://*) [ -n "$key" ] || fail "anyone on the network can replace files from http://, and they run as root; use https://, or add --key PUBLIC_KEY" ;;
+    esac
 }
 
 deb_field() { dpkg-query --show --showformat "\${$1}" swarmnet 2>/dev/null || true; }
@@ -83,7 +86,7 @@ fetch() { # name of a release file: copies it into the work folder
     case $source in
         http://* | https://*)
             has curl || fail "a URL needs curl"
-            # Object stores read a plus sign as a space.
+            # A redirect never leads from https to http. Object stores read a plus sign as a space.
             curl --fail --silent --show-error --location --globoff --proto-redir "=https,${source%%:*}" \
                 --connect-timeout 30 --speed-time 60 --max-filesize $BYTES_MAX --output "$work/$1" \
                 "$source/$(echo "$1" | sed 's/+/%2B/g')"
@@ -103,9 +106,6 @@ verify_signature() {
 }
 
 warn_without_key() {
-    case $source in
-        http://*) echo "WARNING: with http:// and without --key, anyone on the network can replace the files, which run as root. Use https:// or --key." >&2 ;;
-    esac
     if (fetch SHA256SUMS.sig) 2>/dev/null; then
         echo "WARNING: the release has a signature, which was not checked. To check it, add --key PUBLIC_KEY." >&2
     fi

@@ -6,6 +6,7 @@ NEW=$PWD/target/vagrant/release/new
 SIGNER=$PWD/target/vagrant/release/key.pub
 ADMIN=$PWD/$DISKS/admin
 URL=http://10.20.20.1:8000
+REDIRECTING_URL=https://10.20.20.1:8443
 TARGETS=(root@master root@node01 vagrant@node02)
 SETUP=(ip netns exec "$LAN" "$ADMIN/usr/bin/swarmnet" setup --ssh-config "$ADMIN/config")
 
@@ -38,6 +39,7 @@ prepare_admin() {
     for host in "${HOSTS[@]}"; do
         printf 'Host %s\nHostName %s\n' "$host" "${ADDRESS[$host]}" >>"$ADMIN/config"
         on "$host" sh -c 'mkdir -p ~/.ssh ~vagrant/.ssh; tee -a ~/.ssh/authorized_keys >~vagrant/.ssh/authorized_keys' <"$ADMIN/key.pub"
+        on "$host" sh -c 'cat >/tmp/signer.pub' <"$SIGNER"
         traces "$host" >"$DISKS/$host.traces"
     done
     on node01 sed -i '1i echo Welcome' /root/.bashrc
@@ -48,6 +50,18 @@ prepare_admin() {
     ip netns exec "$LAN" "$DEBIAN/bin/busybox" httpd -f -p 8000 -h "$ADMIN" &
     mkdir "$CGROUP/admin"
     echo $! >"$CGROUP/admin/cgroup.procs" # ends with the hosts
+    start_redirecting_server
+}
+
+# With -HTTP, a file holds the whole response.
+start_redirecting_server() {
+    mkdir "$ADMIN/redirect"
+    printf 'HTTP/1.0 302 Found\r\nLocation: %s\r\nContent-Length: 0\r\n\r\n' $URL/old/SHA256SUMS >"$ADMIN/redirect/SHA256SUMS"
+    openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=mirror -addext subjectAltName=IP:10.20.20.1 \
+        -keyout "$ADMIN/tls.key" -out "$ADMIN/tls.pem" 2>/dev/null
+    ip netns exec "$LAN" env --chdir "$ADMIN/redirect" \
+        openssl s_server -quiet -HTTP -accept 10.20.20.1:8443 -cert "$ADMIN/tls.pem" -key "$ADMIN/tls.key" &
+    echo $! >"$CGROUP/admin/cgroup.procs"
 }
 
 refusals_change_nothing() {
@@ -57,7 +71,9 @@ refusals_change_nothing() {
     for host in "${HOSTS[@]}"; do echo "${ADDRESS[$host]} $(on "$host" cat /etc/ssh/ssh_host_ed25519_key.pub)"; done >"$ADMIN/known"
     refuses "a password is required" "${SETUP[@]}" --from "$OLD" "${TARGETS[@]}"
     on node02 tee /etc/sudoers.d/vagrant <<<'vagrant ALL=(ALL) NOPASSWD: ALL'
-    refuses "does not match SHA256SUMS" "${SETUP[@]}" --from $URL/damaged "${TARGETS[@]}"
+    refuses "add --key" "${SETUP[@]}" --from $URL/old "${TARGETS[@]}"
+    refuses 'Protocol "http"' env CURL_CA_BUNDLE="$ADMIN/tls.pem" no_proxy='*' "${SETUP[@]}" --from $REDIRECTING_URL "${TARGETS[@]}"
+    refuses "does not match SHA256SUMS" "${SETUP[@]}" --from $URL/damaged --key "$SIGNER" "${TARGETS[@]}"
     refuses "is not signed by" "${SETUP[@]}" --from "$OLD" --key "$ADMIN/key.pub" "${TARGETS[@]}"
     refuses "are the same host" "${SETUP[@]}" --from "$OLD" root@node02 vagrant@node02
     on node02 systemd-run --unit squatter busybox httpd -f -p 2377
@@ -87,6 +103,7 @@ fresh_hosts_become_a_swarm() {
 }
 
 install_sh() { on "$1" sh -s -- "${@:2}" <"$NEW/install.sh"; } # host, arguments
+install_signed() { install_sh "$@" --key /tmp/signer.pub; } # host, arguments
 
 upgrade_stops_at_a_fault() {
     title "an upgrade stops at node01, which loses its VXLAN port with the restart"
@@ -100,7 +117,7 @@ upgrade_stops_at_a_fault() {
     on node01 sh -c "rm -r ${drop_in%/*}; systemctl daemon-reload; iptables -D $rule"
     refuses "which is newer than" "${SETUP[@]}" --from "$OLD" "${TARGETS[@]}"
     for host in master node01; do
-        install_sh $host --force $URL/old >/dev/null
+        install_signed $host --force $URL/old >/dev/null
         on $host swarmnet status --wait 60 >/dev/null
         runs $host "$OLD"
     done
@@ -172,15 +189,15 @@ provide_rpm_dependencies() {
 
 install_upgrade_remove() { # format, commands that remove it
     title "install.sh with the $1 file"
-    refuses "does not match SHA256SUMS" install_sh node02 --format "$1" $URL/damaged
+    refuses "does not match SHA256SUMS" install_signed node02 --format "$1" $URL/damaged
     is_untouched node02
-    install_sh node02 --format "$1" --key /tmp/signer.pub $URL/old
+    install_signed node02 --format "$1" $URL/old
     on node02 sh -c 'echo "# mine" >>/etc/swarmnet/swarmnet.toml; docker swarm init --advertise-addr eth1' >/dev/null
-    refuses "does not match SHA256SUMS" install_sh node02 $URL/damaged
+    refuses "does not match SHA256SUMS" install_signed node02 $URL/damaged
     runs node02 "$OLD"
-    [[ $(install_sh node02 $URL/new 2>&1) = *"WARNING: with http://"*"not checked"* ]] || fail "no warnings without a key"
+    install_signed node02 $URL/new
     runs node02 "$NEW"
-    install_sh node02 $URL/new | grep "installed already"
+    install_signed node02 $URL/new | grep "installed already"
     on node02 sh -ec 'grep mine /etc/swarmnet/swarmnet.toml; systemctl is-enabled swarmnet; swarmnet status --wait 30; docker swarm leave --force'
     reads node02 "$2"
     is_untouched node02
@@ -188,7 +205,11 @@ install_upgrade_remove() { # format, commands that remove it
 
 every_format_installs() {
     purge node02
-    on node02 sh -c 'cat >/tmp/signer.pub' <"$SIGNER"
+    refuses "add --key" install_sh node02 --force $URL/new
+    on node02 sh -c 'cat >/tmp/tls.pem' <"$ADMIN/tls.pem"
+    refuses 'Protocol "http"' on node02 env CURL_CA_BUNDLE=/tmp/tls.pem sh -s -- $REDIRECTING_URL <"$NEW/install.sh"
+    tar --create --directory "$NEW" SHA256SUMS SHA256SUMS.sig | on node02 tar --extract --directory /tmp
+    refuses "which was not checked" install_sh node02 /tmp
     refuses "is not signed by" install_sh node02 --key /etc/ssh/ssh_host_ed25519_key.pub $URL/new
     refuses "name the folder or the URL" install_sh node02
     provide_rpm_dependencies
@@ -202,7 +223,7 @@ docker_swarm_is_left_to_move() {
     on node02 docker swarm init --advertise-addr eth1 >/dev/null
     refuses "swarmnet migrate" "${SETUP[@]}" --from "$NEW" vagrant@node02
     on node02 dpkg --remove nftables
-    install_sh node02 $URL/new
+    install_signed node02 $URL/new
     on node02 swarmnet migrate --check
 }
 

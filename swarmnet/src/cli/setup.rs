@@ -12,7 +12,7 @@ pub(crate) struct SetupArgs {
     /// Directory or base URL of the release files
     #[arg(long, value_name = "SOURCE", default_value = ".")]
     pub(crate) from: String,
-    /// Public SSH key that must have signed SHA256SUMS
+    /// Public SSH key that must have signed SHA256SUMS; required for an `http://` URL
     #[arg(long, value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
     /// Minimum number of managers, chosen from the first hosts; never demotes one

@@ -59,10 +59,10 @@ pub(super) fn run(args: &SetupArgs) -> anyhow::Result<()> {
 async fn set_up(args: &SetupArgs, hosts: &[Host]) -> anyhow::Result<()> {
     let progress = Progress::new(hosts);
     let release = Release::open(&args.from, args.key.as_deref()).await?;
-    if args.key.is_none() {
-        for warning in release.warnings_without_key().await {
-            eprintln!("WARNING: {warning}");
-        }
+    if args.key.is_none() && release.has_signature().await {
+        eprintln!(
+            "WARNING: the release has a signature, which was not checked. To check it, add --key PUBLIC_KEY."
+        );
     }
     release.file(installer::SCRIPT).await?;
     let setup = prepare(args, hosts, &release, &progress).await.context("nothing was changed")?;

@@ -36,6 +36,11 @@ pub(super) struct Package {
 
 impl Release {
     pub(super) async fn open(source: &str, key: Option<&Path>) -> anyhow::Result<Self> {
+        ensure!(
+            key.is_some() || !source.starts_with("http://"),
+            "--from: anyone on the network can replace files from http://, and they run as root; \
+             use https://, or add --key PUBLIC_KEY"
+        );
         let source = source.trim_end_matches('/').to_owned();
         let sums = fetch(&source, SUMS).await.context("--from must point to the release files")?;
         if let Some(key) = key {
@@ -59,19 +64,8 @@ impl Release {
         Ok(Self { source, sums, files })
     }
 
-    /// Returns the warnings for a release that was opened without a key.
-    pub(super) async fn warnings_without_key(&self) -> Vec<&'static str> {
-        let mut warnings = Vec::new();
-        if self.source.starts_with("http://") {
-            warnings.push(
-                "with http:// and without --key, anyone on the network can replace the files, which run as root. \
-                 Use https:// or --key.",
-            );
-        }
-        if fetch(&self.source, SIGNATURE).await.is_ok() {
-            warnings.push("the release has a signature, which was not checked. To check it, add --key PUBLIC_KEY.");
-        }
-        warnings
+    pub(super) async fn has_signature(&self) -> bool {
+        fetch(&self.source, SIGNATURE).await.is_ok()
     }
 
     /// Returns the package whose name ends as `install.sh --describe` says.
@@ -121,7 +115,7 @@ async fn fetch(source: &str, name: &str) -> anyhow::Result<Vec<u8>> {
             "--globoff",
             "--proto-redir",
         ]);
-        // Object stores read a plus sign as a space.
+        // A redirect never leads from https to http. Object stores read a plus sign as a space.
         curl.args([format!("=https,{scheme}"), format!("{source}/{}", name.replace('+', "%2B"))]);
         process::output(&mut curl, &[], DOWNLOAD_LIMIT).await
     };
@@ -155,13 +149,23 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_signature_without_a_key_gives_a_warning() {
+    async fn a_signature_is_noticed_without_a_key() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join(SUMS), "").unwrap();
         let release = Release::open(folder.path().to_str().unwrap(), None).await.unwrap();
-        assert!(release.warnings_without_key().await.is_empty());
+        assert!(!release.has_signature().await);
         std::fs::write(folder.path().join(SIGNATURE), "").unwrap();
-        assert!(release.warnings_without_key().await[0].contains("not checked"));
+        assert!(release.has_signature().await);
+    }
+
+    #[tokio::test]
+    async fn http_without_a_key_is_refused_before_any_download() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        server.set_nonblocking(true).unwrap();
+        let source = format!("http://{}", server.local_addr().unwrap());
+        let refusal = Release::open(&source, None).await.err().unwrap().to_string();
+        assert!(refusal.contains("add --key"), "{refusal}");
+        assert!(server.accept().is_err());
     }
 
     #[tokio::test]
