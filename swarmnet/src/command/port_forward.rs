@@ -130,6 +130,7 @@ fn close_output() -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncWriteExt as _;
+    use tokio::time::{sleep, timeout};
 
     use super::*;
 
@@ -147,6 +148,13 @@ mod tests {
         check_user(&accepted, &[own]).unwrap();
 
         drop(client);
+        // A child of another test may have the socket until it starts its program.
+        let closed = async {
+            while check_user(&accepted, &[own]).is_ok() {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(Duration::from_secs(10), closed).await.unwrap();
         let refusal = check_user(&accepted, &[ROOT, own]).unwrap_err().to_string();
         assert!(refusal.contains("has already closed"), "{refusal}");
     }
