@@ -1,8 +1,8 @@
 // Pure: finds the commands in the plain text of a remedy.
 
 const PROGRAMS = [
-  'apt', 'apt-get', 'df', 'docker', 'ethtool', 'firewall-cmd', 'ip', 'iptables', 'journalctl', 'mkdir', 'modprobe',
-  'nft', 'swarmnet', 'sysctl', 'systemctl', 'timedatectl', 'ufw',
+  'apt', 'apt-get', 'df', 'docker', 'ethtool', 'firewall-cmd', 'ip', 'ip6tables', 'iptables', 'journalctl', 'mkdir',
+  'modprobe', 'nft', 'rm', 'swarmnet', 'sysctl', 'systemctl', 'timedatectl', 'ufw',
 ];
 const PROGRAM = `(?:${PROGRAMS.join('|')})`;
 /** Elsewhere, the name of a program is prose: "upgrade swarmnet there". */

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn volumes_and_devices_of_a_node_need_no_new_field() {
-        use swarmnet_model::{NodeDescription, NodeVolumes};
+        use swarmnet_model::node::firewall::{AcceptRule, ClosedRange};
+        use swarmnet_model::{NodeDescription, NodeVolumes, Protocol};
         let plain = NodeDescription::default();
         let described = NodeDescription {
             plugins: vec![("Volume".to_owned(), "local".to_owned())],
@@ -115,6 +116,12 @@ mod tests {
                 ("2001:db8::25".parse().unwrap(), None),
             ]
             .into(),
+            closed_ranges: vec![ClosedRange {
+                protocol: Protocol::Tcp,
+                first: 1,
+                last: 21,
+                accept_rules: [AcceptRule::Firewalld { zone: "public".to_owned() }].into(),
+            }],
             ..plain.clone()
         };
         assert_eq!(decode_whole::<NodeDescription>(&encode(&described)).unwrap(), described);

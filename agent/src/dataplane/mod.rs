@@ -49,6 +49,7 @@ use swarmnet_model::diagnostics::applications::ApplicationFacts;
 use swarmnet_model::diagnostics::routing::RoutingFound;
 use swarmnet_model::labels::egress_source::SourceAddresses;
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::node::firewall::ClosedRange;
 use swarmnet_model::view::{Peer, assigned};
 use swarmnet_model::{Attachment, NodeId, NodePort, NodeView, ProbeReport, Task, TaskId};
 use tokio::net::UnixListener;
@@ -91,6 +92,7 @@ struct Inner {
     pool: Ipv4Network,
     routes: watch::Receiver<Vec<Ipv4Network>>,
     egress_sources: watch::Receiver<SourceAddresses>,
+    closed_ranges: watch::Sender<Vec<ClosedRange>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
     owners: watch::Sender<Vec<Owner>>,
     floating: FloatingAddresses,
@@ -142,6 +144,10 @@ impl Wiring for DataPlane {
 
     fn egress_sources(&self) -> watch::Receiver<SourceAddresses> {
         self.inner.egress_sources.clone()
+    }
+
+    fn closed_ranges(&self) -> watch::Receiver<Vec<ClosedRange>> {
+        self.inner.closed_ranges.subscribe()
     }
 
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {

@@ -27,7 +27,7 @@ use crate::dataplane::sandbox::{gateway_pool, kill_switch, tracking};
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
 use crate::etc_files::TaskFiles;
-use crate::firewall::read::foreign::ForeignRules;
+use crate::firewall::read::foreign::{FirewallMode, ForeignRules};
 use crate::floating::{self};
 use crate::plugin::wire_up::Plugin;
 use crate::probe::{self, ProbeInputs, TestRequest};
@@ -75,6 +75,7 @@ impl DataPlane {
             applied: applied_rx,
             routes: published.routes.subscribe(),
             egress_sources: published.egress_sources.subscribe(),
+            closed_ranges: watch::Sender::default(),
             encryption: published.encryption.clone(),
             owners: watch::Sender::default(),
             journal: Arc::clone(&journal),
@@ -99,7 +100,7 @@ impl DataPlane {
             journal: Arc::clone(&journal),
             names: Arc::clone(&names),
             resolver,
-            foreign_rules: plane.watch_host(&host_changed).await,
+            foreign_rules: plane.watch_host(&host_changed, config.node_rules.firewall).await,
             tc_filters: plane.watch_tc_filters(&host_changed).await,
             published,
             owners: plane.inner.owners.clone(),
@@ -182,12 +183,17 @@ impl DataPlane {
     }
 
     /// Starts the monitors that wake the reconcile loop; returns the IP versions with foreign rules.
-    async fn watch_host(&self, changed: &Arc<Notify>) -> watch::Receiver<ForeignRules> {
-        let Inner { stop, tasks, .. } = &*self.inner;
+    async fn watch_host(
+        &self,
+        changed: &Arc<Notify>,
+        mode: FirewallMode,
+    ) -> watch::Receiver<ForeignRules> {
+        let Inner { stop, tasks, closed_ranges, .. } = &*self.inner;
         tasks.spawn(reconcile::host_changes::run(Arc::clone(changed), stop.child_token()));
         let kill_switches = kill_switch::run(Arc::clone(&self.inner.journal), Arc::clone(changed));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(kill_switches));
-        let (foreign_rules, follow) = firewall::watch_foreign(Arc::clone(changed)).await;
+        let (foreign_rules, follow) =
+            firewall::watch_foreign(Arc::clone(changed), mode, closed_ranges.clone()).await;
         tasks.spawn(stop.child_token().run_until_cancelled_owned(follow));
         foreign_rules
     }

@@ -35,7 +35,7 @@ const NAMED_MAX: usize = 8;
 const HTTPS: u16 = 443;
 const NO_CLIENTS: &str = "clients cannot reach the published ports on this node";
 pub(super) const EGRESS_REMEDY: &str = "unless that is intended, accept packets from the interfaces swg*, and their replies, in that chain";
-pub(super) const PORT_REMEDY: &str =
+const PORT_REMEDY: &str =
     "unless that is intended, accept them in that chain; with nft: ct status dnat accept";
 pub(super) const PROCESS_REMEDY: &str = "unless that is intended, accept it in that chain";
 
@@ -112,13 +112,13 @@ impl HostFirewall {
         )
     }
 
-    /// Returns the verdict on a client's TCP connection; `None` if it does not pass netfilter.
+    /// Returns the verdict on a client's TCP connection, and the remedy for a drop; `None` if it does not pass netfilter.
     pub(super) async fn judge_client(
         &self,
         maps: &Maps,
         client: Ipv4Addr,
         to: SocketAddrV4,
-    ) -> Option<Verdict> {
+    ) -> Option<(Verdict, String)> {
         let conf = maps.get::<Conf>(&0).ok()??;
         let key =
             PortKey { addr: Be32::new(*to.ip()), port: Be16::new(to.port()), proto: TCP, pad: 0 };
@@ -128,19 +128,27 @@ impl HostFirewall {
         let interface = interface.unwrap_or_default();
         let client = Some(client.into());
         let call = Incoming { interface, client, protocol: Protocol::Tcp, to: to.into() };
+        let seen = self.as_seen_by_input_rules(call);
         let input = (conf.netfilter & abi::INPUT_IPV4 != 0 && !is_engine_bridge(interface))
-            .then(|| self.as_seen_by_input_rules(call).at_input(&self.rules));
+            .then(|| seen.at_input(&self.rules));
+        if let Some(dropped @ Verdict::Drop(_)) = &input
+            && let Some(rule) = self.rules.accept_rule(&seen, dropped)
+        {
+            let command = rule.command(Protocol::Tcp, to.port(), to.port());
+            return Some((dropped.clone(), format!("unless that is intended: {command}")));
+        }
         if conf.netfilter & abi::NETFILTER_IPV4 == 0 {
-            return input;
+            return Some((input?, PORT_REMEDY.to_owned()));
         }
         let verdict = call.at_service(&self.rules, port).max(input.unwrap_or(Verdict::Accept));
-        Some(match verdict {
+        let verdict = match verdict {
             Verdict::Accept if route.is_none() => Verdict::Drop(
                 "the routing table, which has no route back to the client,".to_owned(),
             ),
             Verdict::Accept => self.tc_verdict(interface),
             verdict @ (Verdict::Unknown(_) | Verdict::Drop(_)) => verdict,
-        })
+        };
+        Some((verdict, PORT_REMEDY.to_owned()))
     }
 
     /// Replaces a floating address that the host does not have, as swarmnet's nft table does.
@@ -212,9 +220,14 @@ impl HostFirewall {
         for family in self.families().filter(|family| checks_input(*family) && !filters(*family)) {
             findings.extend(self.missing_table(family, host));
         }
-        if filters(Family::Ipv4) {
-            findings.extend(self.open_by_ipv6(&ports, filters(Family::Ipv6), host));
-        }
+        let verdict = |call: Incoming<'_>, port: &ServedPort| {
+            let family = Family::of(call.to.ip());
+            let input = checks_input(family)
+                .then(|| self.as_seen_by_input_rules(call).at_input(&self.rules));
+            let forward = filters(family).then(|| call.at_service(&self.rules, port.translated));
+            input.max(forward).unwrap_or(Verdict::Accept)
+        };
+        findings.extend(self.open_by_ipv6(&ports, verdict, host));
         Ok(findings)
     }
 
@@ -336,8 +349,18 @@ impl HostFirewall {
         })
     }
 
-    /// Returns the best verdict on a client of a port, over the addresses of the host.
-    fn best(&self, port: &ServedPort, family: Family, client: Option<IpAddr>) -> Option<Verdict> {
+    /// Returns the best verdict of the forward rules on any client of a port, over the addresses of the host.
+    fn best(&self, port: &ServedPort, family: Family) -> Option<Verdict> {
+        let calls = self.calls(port, family, None);
+        calls.iter().map(|call| call.at_service(&self.rules, port.translated)).min()
+    }
+
+    fn calls(
+        &self,
+        port: &ServedPort,
+        family: Family,
+        client: Option<IpAddr>,
+    ) -> Vec<Incoming<'_>> {
         let mut calls = Vec::new();
         for (own, interface) in &self.addresses {
             let address = port.address.unwrap_or(*own);
@@ -351,20 +374,20 @@ impl HostFirewall {
                 calls.push(call);
             }
         }
-        calls.into_iter().map(|call| call.at_service(&self.rules, port.translated)).min()
+        calls
     }
 
     fn closed_ports(&self, ports: &[ServedPort], family: Family, host: &str) -> Vec<Finding> {
         let mut by_chain: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for port in ports {
-            if let Some(Verdict::Drop(chain)) = self.best(port, family, None) {
+            if let Some(Verdict::Drop(chain)) = self.best(port, family) {
                 by_chain.entry(chain).or_default().push(name(port));
             }
         }
         // Single ports may be closed on purpose.
         let any = ServedPort { port: 1, translated: 1, ..ports[0] };
         let is_total = by_chain.values().flatten().count() == ports.len()
-            && matches!(self.best(&any, family, None), Some(Verdict::Drop(_)));
+            && matches!(self.best(&any, family), Some(Verdict::Drop(_)));
         let new =
             if is_total && family == Family::Ipv4 { Finding::fault } else { Finding::warning };
         let effect = "other machines cannot reach these published ports on this node";
@@ -378,16 +401,18 @@ impl HostFirewall {
     fn open_by_ipv6(
         &self,
         ports: &[ServedPort],
-        filters_ipv6: bool,
+        verdict: impl Fn(Incoming<'_>, &ServedPort) -> Verdict,
         host: &str,
     ) -> Option<Finding> {
         let is_public =
             |address: &IpAddr| matches!(address, IpAddr::V6(ipv6) if !ipv6.is_unique_local());
         self.addresses.iter().find(|(address, _)| is_public(address))?;
         let open = ports.iter().filter(|port| {
-            let [ipv4, ipv6] =
-                Family::BOTH.map(|family| self.best(port, family, Some(public_address(family))));
-            let is_open = ipv6.is_some_and(|verdict| verdict == Verdict::Accept || !filters_ipv6);
+            let [ipv4, ipv6] = Family::BOTH.map(|family| {
+                let calls = self.calls(port, family, Some(public_address(family)));
+                calls.into_iter().map(|call| verdict(call, port)).min()
+            });
+            let is_open = ipv6 == Some(Verdict::Accept);
             matches!(ipv4, Some(Verdict::Drop(_))) && is_open && !port.has_allow_list
         });
         let what = format!(

@@ -24,6 +24,7 @@ mod hop;
 pub mod ingress;
 pub mod lb;
 pub mod load;
+pub mod lockouts;
 mod names;
 mod open_connections;
 pub mod overlay;

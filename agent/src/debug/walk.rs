@@ -30,7 +30,7 @@ use tokio::runtime::Handle;
 use super::DebugError;
 use super::egress_source::ContainerSource;
 use super::evidence::Evidence;
-use super::firewall::{EGRESS_REMEDY, HostFirewall, PORT_REMEDY, PROCESS_REMEDY};
+use super::firewall::{EGRESS_REMEDY, HostFirewall, PROCESS_REMEDY};
 use super::hop::Hop;
 use super::parties::Parties;
 use super::{frame, policy};
@@ -234,11 +234,11 @@ impl PacketTracer<'_> {
         self.say(format!("{client} calls {to}, port {port}"));
         let (host, to_port) =
             (Handle::current().block_on(HostFirewall::observe())?, SocketAddrV4::new(to, port));
-        if let Some(verdict) =
+        if let Some((verdict, remedy)) =
             Handle::current().block_on(host.judge_client(&self.evidence.maps, client, to_port))
         {
             self.say("goes through the firewall of the node");
-            if let Some(lost) = self.lost_by(verdict, PORT_REMEDY) {
+            if let Some(lost) = self.lost_by(verdict, &remedy) {
                 return Ok(WalkStep::End(lost));
             }
         }

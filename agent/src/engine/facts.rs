@@ -227,6 +227,7 @@ pub fn describe(
         volumes: facts.volumes.clone(),
         devices,
         egress_sources,
+        closed_ranges: Vec::new(),
         host_network: Some(host_network),
         extensions: Extensions::new(),
     }
@@ -373,6 +374,7 @@ mod tests {
                 },
                 devices: {},
                 egress_sources: {},
+                closed_ranges: [],
                 host_network: Some(
                     HostNetwork {
                         addresses: [],

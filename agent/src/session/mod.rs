@@ -33,6 +33,7 @@ use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::labels::egress_source::SourceAddresses;
 use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT, VOLUME_RECORDS_MAX};
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::node::firewall::ClosedRange;
 use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::rules::local_volumes;
 use swarmnet_model::{Backoff, NodeCertificate, NodeDescription, NodeView};
@@ -298,6 +299,7 @@ impl Sessions {
             devices: devices.clone(),
             mount_records: self.parts.mount_records.clone(),
             egress_sources: wiring.egress_sources(),
+            closed_ranges: wiring.closed_ranges(),
             host_network: wiring.floating().host(),
         }
     }
@@ -315,6 +317,7 @@ struct NodeFactChannels {
     devices: watch::Receiver<Devices>,
     mount_records: watch::Receiver<MountRecords>,
     egress_sources: watch::Receiver<SourceAddresses>,
+    closed_ranges: watch::Receiver<Vec<ClosedRange>>,
     host_network: watch::Receiver<HostNetwork>,
 }
 
@@ -327,6 +330,7 @@ impl NodeFactChannels {
     ) -> NodeDescription {
         let mut description = describe(daemon, facts, self.read(), previous);
         description.volumes.unnamed = self.mount_records.borrow_and_update().report();
+        description.closed_ranges.clone_from(&self.closed_ranges.borrow_and_update());
         description
     }
 
@@ -471,6 +475,7 @@ impl SessionCalls {
                 changed = node_facts.devices.changed() => changed,
                 changed = node_facts.mount_records.changed() => changed,
                 changed = node_facts.egress_sources.changed() => changed,
+                changed = node_facts.closed_ranges.changed() => changed,
                 changed = node_facts.host_network.changed() => changed,
             };
             changed.map_err(|_| SessionError::Ended)?;

@@ -11,6 +11,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_model::diagnostics::routing::RoutingFound;
 use swarmnet_model::labels::egress_source::SourceAddresses;
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::node::firewall::ClosedRange;
 use swarmnet_model::view::{AssignedTask, Peer};
 use swarmnet_model::{
     Attachment, Clock, DesiredState, FileData, FileReference, NetworkId, NodeId, NodeView,
@@ -80,6 +81,7 @@ pub(crate) struct FakeWiring {
     applied: watch::Sender<u64>,
     routes: watch::Sender<Vec<Ipv4Network>>,
     egress_sources: watch::Sender<SourceAddresses>,
+    closed_ranges: watch::Sender<Vec<ClosedRange>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
     floating: FloatingAddresses,
     released: Mutex<Vec<TaskId>>,
@@ -113,6 +115,10 @@ impl Wiring for FakeWiring {
 
     fn egress_sources(&self) -> watch::Receiver<SourceAddresses> {
         self.egress_sources.subscribe()
+    }
+
+    fn closed_ranges(&self) -> watch::Receiver<Vec<ClosedRange>> {
+        self.closed_ranges.subscribe()
     }
 
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {

@@ -24,6 +24,7 @@ use swarmnet_model::diagnostics::routing::RoutingFound;
 use swarmnet_model::labels::egress_source::SourceAddresses;
 use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::node::firewall::ClosedRange;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
     Attachment, NetworkId, NodeId, NodeNetworkAttachment, NodeView, PredefinedNetwork, ProbeReport,
@@ -148,6 +149,9 @@ pub trait Wiring: Send + Sync + 'static {
 
     /// Returns this node's addresses for the sources of egress that the swarm uses.
     fn egress_sources(&self) -> watch::Receiver<SourceAddresses>;
+
+    /// Returns the ports that this node's input rules close.
+    fn closed_ranges(&self) -> watch::Receiver<Vec<ClosedRange>>;
 
     /// Returns the report on this node's encrypted tunnel.
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>>;

@@ -115,6 +115,7 @@ fn description(description: Option<&NodeDescription>, tls: &TlsInfo) -> Value {
         volumes: _,
         devices: _,
         egress_sources: _,
+        closed_ranges: _,
         host_network: _,
         level: _,
         extensions: _,

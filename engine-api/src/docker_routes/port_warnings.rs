@@ -1,4 +1,4 @@
-//! Warnings about published ports that programs of the nodes, or services, already use.
+//! Warnings about published ports that programs of the nodes, or services, already use, or that firewalls close.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::iter;
+use swarmnet_model::diagnostics::closed_ports;
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::name::short_list;
 use swarmnet_model::view::services;
-use swarmnet_model::{EndpointSpec, NodePort, NodeState, PortOwner, Tables};
-use tokio::time::sleep;
+use swarmnet_model::{EndpointSpec, NodePort, NodeState, PortOwner, ServiceId, Tables};
+use tokio::time::{Instant, sleep};
 
 use crate::app::App;
 use crate::ask::ask;
@@ -19,6 +20,9 @@ use crate::ask::ask;
 /// search all processes for the listener.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const NODES_ASKED_AT_ONCE: usize = 32;
+/// Longest wait for the number of a port that the allocator chooses, and the pause between two reads.
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(2);
+const ALLOCATION_PAUSE: Duration = Duration::from_millis(20);
 
 /// Returns warnings about programs on the ports that a service is about to publish, without ports
 /// that the service published before.
@@ -45,6 +49,31 @@ pub(super) async fn of_taken_ports(
     let answers = iter(answers.collect::<Vec<_>>()).buffer_unordered(NODES_ASKED_AT_ONCE);
     let answers = answers.take_until(sleep(ANSWER_TIMEOUT)).filter_map(|answer| async { answer });
     texts(answers.collect().await)
+}
+
+/// Returns warnings about closed ports of a service that has just been written, unless `before` had the same.
+pub(super) async fn of_closed_ports(app: &App, id: &ServiceId, before: &Tables) -> Vec<String> {
+    if !closed_ports::are_reported(before) {
+        return Vec::new();
+    }
+    let known = before.services.get(id).map(|service| closed_ports::findings(service, before));
+    let known = known.unwrap_or_default();
+    let deadline = Instant::now() + ALLOCATION_TIMEOUT;
+    loop {
+        // The write has succeeded, so the request must not fail now.
+        let Ok(tables) = app.tables().await else { return Vec::new() };
+        let Some(service) = tables.services.get(id) else { return Vec::new() };
+        if Instant::now() >= deadline || !closed_ports::awaits_closed_port(service, &tables) {
+            let mut findings = closed_ports::findings(service, &tables);
+            findings.retain(|finding| {
+                !known.contains(finding) && !tables.ignores(&service.spec, finding.code)
+            });
+            let texts =
+                findings.iter().map(|finding| format!("{}: {}", finding.what, finding.remedy));
+            return texts.collect();
+        }
+        sleep(ALLOCATION_PAUSE).await;
+    }
 }
 
 /// Returns warnings about ports of a standalone container that services publish on every node.

@@ -12,8 +12,8 @@ use swarmnet_model::rules::service_images::pushed_tag;
 use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::service::short_name;
 use swarmnet_model::{
-    Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
-    rules::warnings,
+    Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceId, ServiceMode, ServiceSpec,
+    Tables, rules::warnings,
 };
 use tokio::join;
 
@@ -94,6 +94,8 @@ pub(crate) async fn create(mut x: Exchange) -> Answer {
     let (created, taken) = join!(x.app.ask(call), taken);
     let id = created_id(created?)?;
     warnings.extend(taken);
+    let service = ServiceId::from_text(id.as_str());
+    warnings.extend(port_warnings::of_closed_ports(&x.app, &service, &tables).await);
     let mut answer = json!({"ID": id});
     if !warnings.is_empty() {
         answer["Warnings"] = warnings.drain(..).collect();
@@ -139,6 +141,7 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
     let lost = next.into_iter().flat_map(|next| losses(&present.spec, next, &tables));
     warnings.extend(lost.map(|it| format!("this removes {it} of service {}", present.spec.name)));
     x.app.ask(Call::UpdateService { id, version, spec, registry_auth }).await?;
+    warnings.extend(port_warnings::of_closed_ports(&x.app, &present.id, &tables).await);
     reply::ok(&json!({"Warnings": (!warnings.is_empty()).then_some(warnings)}))
 }
 

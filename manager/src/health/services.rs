@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use swarmnet_model::diagnostics::closed_ports;
 use swarmnet_model::diagnostics::health::{Acknowledged, Finding};
 use swarmnet_model::diagnostics::remedies::ignore_command;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
@@ -32,6 +33,7 @@ pub(super) fn findings(evidence: &Evidence<'_>) -> Vec<Finding> {
             });
         }
         findings.extend(ports::finding(evidence, service));
+        findings.extend(closed_ports::findings(service, tables));
         findings.extend(copies.findings(service, &own));
         findings.extend(labels::wrong_schedule(service));
         findings.extend(idle::no_eligible_node(tables, service));

@@ -22,6 +22,7 @@ const LEVEL: &str = "level";
 const HOST_NETWORK: &str = "host-network";
 const HANDED_OVER: &str = "handed-over";
 const EGRESS_SOURCES: &str = "egress-sources";
+const CLOSED_RANGES: &str = "closed-ranges";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
 const VOLUMES_EMPTY_AFTER_STOP: &str = "volumes-empty-after-stop";
@@ -63,6 +64,7 @@ impl Serialize for NodeDescription {
             extensions.insert(HANDED_OVER.to_owned(), true.to_string());
         }
         put_json(extensions, EGRESS_SOURCES, &self.egress_sources)?;
+        put_json(extensions, CLOSED_RANGES, &self.closed_ranges)?;
         put_json(extensions, UNNAMED_DATA, &self.volumes.unnamed)?;
         put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
         put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
@@ -85,7 +87,15 @@ impl<'de> Deserialize<'de> for NodeDescription {
         let mut description = Self::deserialize(deserializer)?;
         description.engine_version.take_if(|version| version.is_empty());
         let Self {
-            plugins, volumes, devices, extensions, level, host_network, egress_sources, ..
+            plugins,
+            volumes,
+            devices,
+            extensions,
+            level,
+            host_network,
+            egress_sources,
+            closed_ranges,
+            ..
         } = &mut description;
         for (kind, name) in std::mem::take(plugins) {
             match (kind.as_str(), name.split_once('=')) {
@@ -107,6 +117,7 @@ impl<'de> Deserialize<'de> for NodeDescription {
         read(extensions, VOLUMES_EMPTY_AFTER_STOP, &mut volumes.empty_after_stop, parse_names);
         read_json(extensions, UNNAMED_DATA, &mut volumes.unnamed);
         read_json(extensions, EGRESS_SOURCES, egress_sources);
+        read_json(extensions, CLOSED_RANGES, closed_ranges);
         Ok(description)
     }
 }

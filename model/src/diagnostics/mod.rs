@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod applications;
+pub mod closed_ports;
 pub mod connectivity;
 pub mod event;
 pub mod floating;

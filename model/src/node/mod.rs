@@ -4,6 +4,7 @@
 //! dispatcher call `NodeDescription::with_engine_facts_of` for this.
 
 pub mod constraint;
+pub mod firewall;
 pub mod host_network;
 pub mod placement;
 pub mod relay;
@@ -22,6 +23,7 @@ use crate::id::{KeyId, NodeId};
 use crate::labels::egress_source::SourceAddresses;
 use crate::limits::ROUTES_PER_NODE_MAX;
 use crate::network::encryption::{NodeEncryption, TunnelKey};
+use crate::node::firewall::ClosedRange;
 use crate::node::host_network::HostNetwork;
 use crate::node::resources::GenericResource;
 use crate::object_version::Version;
@@ -222,6 +224,9 @@ pub struct NodeDescription {
     pub devices: BTreeMap<String, bool>,
     #[serde(default, skip_serializing)]
     pub egress_sources: SourceAddresses,
+    /// Ports that the input rules would close; empty if the node does not obey them.
+    #[serde(default, skip_serializing)]
+    pub closed_ranges: Vec<ClosedRange>,
     /// `None` until the node has described itself with these facts.
     #[serde(default, skip_serializing)]
     pub host_network: Option<HostNetwork>,

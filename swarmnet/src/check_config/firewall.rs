@@ -6,6 +6,7 @@ use swarmnet_agent::firewall::read::evaluate::Verdict;
 use swarmnet_agent::firewall::read::paths::Incoming;
 use swarmnet_agent::firewall::read::ruleset::{Hook, NameField, Ruleset, Table};
 use swarmnet_model::Protocol;
+use swarmnet_model::node::firewall::AcceptRule;
 
 /// Rules of the host, and the ways by which other nodes come.
 #[derive(Clone, Debug, Default)]
@@ -25,40 +26,40 @@ pub(super) struct Peer {
     pub(super) interface: String,
 }
 
+/// Verdict on other nodes' packets to a port; the best comes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Judgement {
+    pub(super) verdict: Verdict,
+    /// Source of the packets, in words.
+    pub(super) from: String,
+    pub(super) remedy: String,
+}
+
 impl Firewall {
-    /// Returns the verdict on other nodes' packets to a port, and their source in words; `None` if they
-    /// pass because the host has no input rules.
-    pub(super) fn verdict(&self, protocol: Protocol, port: u16) -> Option<(Verdict, String)> {
-        let judge = |interface: &str, client, own| {
-            Incoming { interface, client, protocol, to: (own, port).into() }.at_host(&self.rules)
+    /// Returns `None` if the packets pass because the host has no input rules.
+    pub(super) fn judge(&self, protocol: Protocol, port: u16) -> Option<Judgement> {
+        let judge = |interface: &str, client: Option<IpAddr>, own: IpAddr, from: String| {
+            let call = Incoming { interface, client, protocol, to: (own, port).into() };
+            let verdict = call.at_host(&self.rules);
+            let remedy = remedy(self.rules.accept_rule(&call, &verdict), protocol, port);
+            Judgement { verdict, from, remedy }
         };
         let of_nodes = self.nodes.iter().map(|node| {
-            with_subject(judge(&node.interface, Some(node.address), node.own), node.address)
+            let from = format!("node {}", node.address);
+            let mut found = judge(&node.interface, Some(node.address), node.own, from);
+            if found.verdict == Verdict::Accept {
+                found.from = "the other nodes".to_owned();
+            }
+            found
         });
         let has_ipv4 = self.addresses.iter().any(|(own, _)| own.is_ipv4());
         let usual = self.addresses.iter().filter(|(own, _)| own.is_ipv4() == has_ipv4);
-        let of_subnets = usual.map(|(own, interface)| {
-            let verdict = judge(interface, Some(*own), *own).min(judge(interface, None, *own));
-            (verdict, format!("the subnet of {interface}"))
+        let of_subnets = usual.flat_map(|(own, interface)| {
+            [Some(*own), None]
+                .map(|client| judge(interface, client, *own, format!("the subnet of {interface}")))
         });
         let found = of_nodes.max().or_else(|| of_subnets.min());
-        found.filter(|(verdict, _)| *verdict != Verdict::Accept || self.has_input_rules())
-    }
-
-    /// Returns the command or rule that accepts packets from other nodes.
-    pub(super) fn remedy(&self, protocol: Protocol, port: u16) -> String {
-        if self.firewalld().is_some() {
-            format!(
-                "firewall-cmd --permanent --add-port={port}/{protocol} && firewall-cmd --reload"
-            )
-        } else if self.rules.tables.iter().any(|table| table.chains.contains_key("ufw-user-input"))
-        {
-            format!(
-                "ufw allow proto {protocol} from 10.0.0.0/24 to any port {port}   # the range of your nodes"
-            )
-        } else {
-            format!("insert a rule before the one that drops: {protocol} dport {port} accept")
-        }
+        found.filter(|found| found.verdict != Verdict::Accept || self.has_input_rules())
     }
 
     /// True if firewalld may refuse the packets of containers to the outside: it runs, but has not read
@@ -83,10 +84,15 @@ impl Firewall {
     }
 }
 
-/// Adds the words for those whom the verdict on a node concerns.
-fn with_subject(verdict: Verdict, node: IpAddr) -> (Verdict, String) {
-    match verdict {
-        Verdict::Accept => (verdict, "the other nodes".to_owned()),
-        Verdict::Unknown(_) | Verdict::Drop(_) => (verdict, format!("node {node}")),
+/// Returns the command that accepts packets from other nodes.
+fn remedy(rule: Option<AcceptRule>, protocol: Protocol, port: u16) -> String {
+    let of_nodes = format!(
+        "allow proto {protocol} from 10.0.0.0/24 to any port {port}   # the range of your nodes"
+    );
+    match rule {
+        Some(AcceptRule::Ufw) => format!("ufw {of_nodes}"),
+        Some(AcceptRule::UfwFirst) => format!("ufw prepend {of_nodes}"),
+        Some(rule) => rule.command(protocol, port, port),
+        None => format!("insert a rule before the one that drops: {protocol} dport {port} accept"),
     }
 }

@@ -13,7 +13,7 @@ use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
 use swarmnet_model::diagnostics::health::{Finding, Severity};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 
-use super::firewall::Firewall;
+use super::firewall::{Firewall, Judgement};
 use super::network_managers::NetworkManagers;
 use crate::check_config::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
 use crate::docker_socket::SocketHolder;
@@ -128,7 +128,7 @@ impl CheckResult {
         Self { mark: CheckMark::Warning, what: what.into(), remedy: remedy.into() }
     }
 
-    fn bad(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub(super) fn bad(what: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { mark: CheckMark::Bad, what: what.into(), remedy: remedy.into() }
     }
 }
@@ -329,8 +329,7 @@ fn port_is_free(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
 }
 
 fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Option<CheckResult> {
-    let (verdict, from) = facts.firewall.verdict(protocol, port)?;
-    let remedy = facts.firewall.remedy(protocol, port);
+    let Judgement { verdict, from, remedy } = facts.firewall.judge(protocol, port)?;
     Some(match verdict {
         Verdict::Accept => {
             CheckResult::good(format!("the firewall accepts {port}/{protocol} from {from}"))

@@ -18,15 +18,18 @@ use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::map::Maps;
 use swarmnet_model::Backoff;
+use swarmnet_model::node::firewall::ClosedRange;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::connections::{self, ConnectionError};
 use super::source_connections;
+use super::uplinks::outer_addresses;
 use crate::error::chain;
 use crate::firewall::program::FirewallError;
-use crate::firewall::read::foreign::ForeignRules;
+use crate::firewall::read::foreign::{FirewallMode, ForeignRules};
+use crate::firewall::read::ruleset::Ruleset;
 use crate::firewall::read::{listings, read};
 use crate::firewall::write::forwarding::NoRoutingTables;
 use crate::firewall::write::iptables;
@@ -35,7 +38,8 @@ use crate::firewall::write::nft_rules::TableSpec;
 use crate::firewall::write::nft_sources::Translations;
 use crate::netlink::family::Family;
 use crate::netlink::monitor::{ChangeSignal, Subject};
-use crate::netlink::sysctl;
+use crate::netlink::snapshot::Snapshot;
+use crate::netlink::{Netlink, sysctl};
 
 /// Shortest pause between two checks; a check costs a few short-lived processes.
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -75,15 +79,18 @@ impl RuleChanges {
 }
 
 /// Reads what the foreign rules concern. Returns the result, and the loop that keeps it up to date and
-/// notifies `changed`.
+/// notifies `changed`. `closed` gets the ports that the input rules close in this mode.
 pub async fn watch_foreign(
     changed: Arc<Notify>,
+    mode: FirewallMode,
+    closed: watch::Sender<Vec<ClosedRange>>,
 ) -> (watch::Receiver<ForeignRules>, impl Future<Output = ()>) {
     let changes = RuleChanges::open();
     let rules = read().await;
     let mut is_unread = rules.unread.is_some();
     let (foreign_tx, foreign_rx) = watch::channel(rules.foreign_rules());
     let follow = async move {
+        report_closed(rules, mode, &closed).await;
         let mut backoff = Backoff::new(POLL_PERIOD, PAUSE_MAX);
         loop {
             if is_unread {
@@ -103,7 +110,7 @@ pub async fn watch_foreign(
                 tracing::info!(?ipv4, ?ipv6, processes, "foreign firewall rules");
                 changed.notify_one();
             }
-            drop(rules);
+            report_closed(rules, mode, &closed).await;
             // A first rule must not wait.
             let has_rules = !foreign.families.is_empty();
             let rest = if has_rules { began.elapsed() * REST_FACTOR } else { PAUSE_MIN };
@@ -111,6 +118,27 @@ pub async fn watch_foreign(
         }
     };
     (foreign_rx, follow)
+}
+
+/// A failure reports no port, because the report only serves warnings.
+async fn report_closed(
+    rules: Ruleset,
+    mode: FirewallMode,
+    closed: &watch::Sender<Vec<ClosedRange>>,
+) {
+    let ranges = closed_ranges(rules, mode).await.unwrap_or_default();
+    if *closed.borrow() != ranges {
+        closed.send_replace(ranges);
+    }
+}
+
+async fn closed_ranges(rules: Ruleset, mode: FirewallMode) -> Option<Vec<ClosedRange>> {
+    if !Family::BOTH.into_iter().any(|family| rules.checks_input(mode, family)) {
+        return None;
+    }
+    let netlink = Netlink::open().ok()?;
+    let addresses = outer_addresses(&Snapshot::read(&netlink).await.ok()?);
+    spawn_blocking(move || rules.closed_ranges(mode, &addresses)).await.ok()
 }
 
 /// Source addresses in the nft table, which has one of two states while it is written.

@@ -68,6 +68,12 @@ impl DecidingRule<'_> {
     pub(super) fn has_test(&self, test: &Test) -> bool {
         self.conditions.iter().any(|condition| condition.test == *test)
     }
+
+    /// Returns the chain that the rule calls, if it certainly matches.
+    pub(super) fn certain_target(&self) -> Option<&str> {
+        let (Action::Jump(target) | Action::Goto(target)) = self.action else { return None };
+        self.conditions.is_empty().then_some(target.as_str())
+    }
 }
 
 /// Way of a packet through the chains of a table.
@@ -248,6 +254,7 @@ impl Packet<'_> {
                 let is_set = |flag: &str| flag == "syn" || flag == "ack" && self.is_reply;
                 Some(mask.iter().all(|flag| is_set(flag) == set.contains(flag)))
             }
+            Test::Abnormal => Some(false),
             Test::Unknown | Test::UnknownDestination | Test::UnknownInInterface => None,
         }
     }

@@ -124,6 +124,7 @@ fn test(option: &[&str]) -> Option<Test> {
         ["--dport" | "--dports", list] => numbers(NumberField::DestinationPort, list, ':')?,
         ["--ctorigdstport", list] => numbers(NumberField::OriginalPort, list, ':')?,
         ["--tcp-flags", mask, set] => Test::TcpFlags { mask: names(mask), set: names(set) },
+        ["-m", "rt"] => Test::Abnormal,
         ["--match-set", _, directions] if directions.contains("dst") => Test::UnknownDestination,
         ["--dst-group" | "--physdev-out" | "--ctreplsrc", ..] => Test::UnknownDestination,
         _ => return None,

@@ -63,7 +63,7 @@ fn rules(item: &Value) -> Vec<Rule> {
     let mut rule = Rule { matches, action: Action::Continue, text };
     for statement in list(&item["expr"]) {
         match tagged(statement) {
-            Some(("counter" | "log" | "mangle" | "flow", _)) => {}
+            Some(("counter" | "log" | "mangle" | "flow" | "ct helper", _)) => {}
             Some(("limit" | "quota" | "ct count" | "meter" | "set", _)) => {
                 rule.matches.push(Test::Unknown.into());
             }
@@ -155,6 +155,12 @@ fn test(left: &Value, right: &Value) -> Option<Test> {
         ("ct", "proto-dst") if operand["dir"] == "original" => numbered(NumberField::OriginalPort),
         ("fib", "type") if list(&operand["flags"]) == ["daddr"] => {
             named(NameField::DestinationType)
+        }
+        ("fib", "oif" | "check")
+            if right.as_bool() == Some(false)
+                && list(&operand["flags"]).contains(&"saddr".into()) =>
+        {
+            Some(Test::Abnormal)
         }
         ("payload", "saddr") => numbered(NumberField::Source),
         ("payload", "daddr") => numbered(NumberField::Destination),

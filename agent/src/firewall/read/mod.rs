@@ -9,13 +9,16 @@
 //! ```text
 //!   iptables-save ─┐              ┌─► foreign ─► fast path, or netfilter
 //!   nft --json ────┼─► Ruleset ───┤
-//!   routes ────────┘              └─► evaluate ─► paths ─► status, check-config, trace, migrate
+//!   routes ────────┘              └─► evaluate ─► paths, input ─► status, check-config, trace, migrate
 //! ```
 
 pub mod evaluate;
 pub mod foreign;
 pub mod from_iptables;
 pub mod from_nft;
+pub mod input;
+#[cfg(test)]
+pub(crate) mod input_tests;
 pub mod listings;
 pub mod paths;
 pub mod ruleset;

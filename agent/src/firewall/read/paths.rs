@@ -35,7 +35,7 @@ pub struct Incoming<'a> {
 }
 
 impl<'a> Incoming<'a> {
-    fn packet(&self) -> Packet<'a> {
+    pub(super) fn packet(&self) -> Packet<'a> {
         Packet {
             family: Family::of(self.to.ip()),
             protocol: self.protocol,
@@ -60,10 +60,15 @@ impl<'a> Incoming<'a> {
     /// Returns the verdict of the input rules on a new client of a published port, and on its way back through `lo`.
     /// For a floating address, `to` has the first address of the interface.
     pub fn at_input(&self, rules: &Ruleset) -> Verdict {
+        rules.verdict(&[Prerouting], &self.packet()).max(self.past_input_hook(rules))
+    }
+
+    /// Like [`Self::at_input`], but without the prerouting rules, which a client also passes with `forward`.
+    pub(super) fn past_input_hook(&self, rules: &Ruleset) -> Verdict {
         let packet = self.packet();
         let from = End { interface: Some("lo"), ..packet.from };
         let to = End { interface: Some("lo"), ..packet.to };
-        let verdict = self.at_host(rules);
+        let verdict = rules.verdict(&[Input], &packet);
         match rules.verdict(&[Output], &Packet { from, to, ..packet }) {
             dropped @ Verdict::Drop(_) => verdict.max(dropped),
             // Output rules with unknown matches are about local processes.

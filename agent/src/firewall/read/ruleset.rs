@@ -76,6 +76,8 @@ pub enum Test {
     Number(NumberField, Vec<RangeInclusive<u128>>),
     /// Of the TCP flags in `mask`, exactly those in `set` are set.
     TcpFlags { mask: Vec<String>, set: Vec<String> },
+    /// Match that no ordinary packet meets: an IPv6 routing header, or a source without a route.
+    Abnormal,
     /// Match whose result is not known, such as a rate limit or a named set.
     Unknown,
     /// Such a match on the destination address or the outgoing interface, which a DNAT changes.

@@ -3,6 +3,7 @@
 
 mod agents;
 mod bad_specs;
+mod firewalls;
 mod jobs;
 pub(crate) mod leader;
 mod networks;
