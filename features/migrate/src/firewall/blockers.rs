@@ -3,17 +3,17 @@
 //! Rules test addresses and ports against ranges. All numbers between two ends of such ranges get the same
 //! verdict, so one of them stands for the others, and no client or port is left out.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use swarmnet_agent::firewall::read::evaluate::Verdict;
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
+use swarmnet_agent::firewall::read::input::Lockout;
 use swarmnet_agent::firewall::read::paths::{Incoming, public_address, service_end};
-use swarmnet_agent::firewall::read::ruleset::NumberField::{
-    self, DestinationPort, OriginalPort, Source, SourcePort,
-};
+use swarmnet_agent::firewall::read::ruleset::NumberField::{Destination, Source};
 use swarmnet_agent::firewall::write::nft_ports::dnat_address;
 use swarmnet_agent::netlink::family::Family;
+use swarmnet_model::NodePort;
 use swarmnet_model::migrate::Blocker;
 
 use super::NodeFirewall;
@@ -25,6 +25,8 @@ const CLIENTS_MAX: usize = 1_024;
 const BLOCKERS_MAX: usize = 32;
 const END_OF_BYPASS: &str =
     "set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, and restart swarmnet";
+const SKIP_INPUT_RULES: &str = "skip the input rules, as Docker does: \
+    set firewall = \"forward\" in /etc/swarmnet/swarmnet.toml, and restart swarmnet";
 
 /// Effect of the migration on the clients of a port. The texts name the rules that decide.
 #[derive(Clone)]
@@ -90,17 +92,19 @@ impl NodeFirewall {
             )];
         }
         let clients = self.clients();
-        let boundaries = self.port_boundaries();
+        let boundaries = self.rules.port_boundaries();
         let group_of = |number: u16| boundaries.partition_point(|boundary| *boundary <= number);
         let mut changes = BTreeMap::new();
         let mut blockers = Vec::new();
         for port in &self.ports {
             let destination = (port.to.interface, port.to.address, port.to.port.map(group_of));
             let group = (port.protocol, group_of(port.published), destination, port.has_proxy);
-            let change = changes.entry(group).or_insert_with(|| {
-                self.changes_by_ipv4(port, &clients).next().or_else(|| self.change_by_ipv6(port))
+            let (change, lockout) = changes.entry(group).or_insert_with(|| {
+                let by_ipv4 = self.changes_by_ipv4(port, &clients).next();
+                (by_ipv4.or_else(|| self.change_by_ipv6(port)), self.lockout(port))
             });
             blockers.extend(change.as_ref().map(|change| self.blocker(port, change)));
+            blockers.extend(lockout.as_ref().map(|lockout| lockout_blocker(port, lockout)));
         }
         if let Some(more @ 1..) = blockers.len().checked_sub(BLOCKERS_MAX) {
             let problem = format!("the migration would affect {more} more ports");
@@ -157,27 +161,10 @@ impl NodeFirewall {
         }
     }
 
-    /// Returns the numbers at which the result of a rule's test of these fields may change.
-    fn boundaries(&self, fields: &[NumberField]) -> BTreeSet<u128> {
-        let chains = self.rules.tables.iter().flat_map(|table| table.chains.values());
-        let rules = chains.flat_map(|chain| &chain.rules);
-        let ranges = rules.flat_map(|rule| fields.iter().flat_map(|field| rule.ranges(*field)));
-        ranges.flat_map(|range| [*range.start(), range.end().saturating_add(1)]).collect()
-    }
-
-    /// Returns the first port of each group that the rules cannot tell apart, in ascending order.
-    fn port_boundaries(&self) -> Vec<u16> {
-        // In a reply, the published port is the source.
-        let mut numbers = self.boundaries(&[DestinationPort, OriginalPort, SourcePort]);
-        numbers.remove(&0);
-        numbers.insert(1);
-        numbers.into_iter().filter_map(|number| u16::try_from(number).ok()).collect()
-    }
-
     /// Returns clients that the rules may tell apart: a public one, neighbours, and those around the rules' addresses.
     fn clients(&self) -> Vec<IpAddr> {
         // In a reply, the client is the destination.
-        let named = self.boundaries(&[Source, NumberField::Destination]);
+        let named = self.rules.boundaries(&[Source, Destination]);
         let named = named.into_iter().map(|number| Ipv6Addr::from_bits(number).to_canonical());
         let own = self.addresses.iter().map(|(address, _)| *address);
         let is_client = |address: &IpAddr| {
@@ -237,6 +224,16 @@ impl NodeFirewall {
         })
     }
 
+    /// Returns the effect of the input rules, which Docker's IPv4 clients do not pass.
+    fn lockout(&self, port: &DockerPort) -> Option<Lockout> {
+        let calls = self.calls(port, Family::Ipv4).flat_map(|call| {
+            let clients = self.rules.usual_clients(call.to.ip());
+            clients.into_iter().map(move |client| Incoming { client: Some(client), ..call })
+        });
+        let served = calls.filter(|call| !matches!(self.before(call, port), Verdict::Drop(_)));
+        self.rules.lockout(self.mode, served)
+    }
+
     /// Returns a change if the internet would, or might, get by IPv6 what it does not get by IPv4.
     fn change_by_ipv6(&self, port: &DockerPort) -> Option<Change> {
         let by_ipv4 = self.calls(port, Family::Ipv4).map(|call| self.before(&call, port)).max()?;
@@ -245,7 +242,9 @@ impl NodeFirewall {
             |call: &Incoming<'_>| port.has_proxy && call.at_host(&self.rules) == Verdict::Accept;
         let new_calls =
             self.calls(port, Family::Ipv6).filter(is_public).filter(|call| !was_open(call));
-        let by_ipv6 = new_calls.map(|call| self.after(&call, port)).min()?;
+        let by_ipv6 = new_calls
+            .map(|call| self.after(&call, port).max(self.rules.input_verdict(self.mode, &call)))
+            .min()?;
         match Change::between(by_ipv4, by_ipv6)? {
             Change::Opens(_) => Some(Change::OpensByIpv6),
             Change::MayOpen(chain) => Some(Change::MayOpenByIpv6(chain)),
@@ -255,4 +254,13 @@ impl NodeFirewall {
             | Change::MayOpenByIpv6(_) => None,
         }
     }
+}
+
+fn lockout_blocker(port: &DockerPort, lockout: &Lockout) -> Blocker {
+    let port = NodePort { port: port.published, protocol: port.protocol };
+    let remedy = match lockout.commands(port) {
+        Some(commands) => format!("{commands}; or {SKIP_INPUT_RULES}"),
+        None => SKIP_INPUT_RULES.to_owned(),
+    };
+    Blocker::new(lockout.problem("the migration", port), remedy)
 }

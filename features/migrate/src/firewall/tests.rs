@@ -130,6 +130,34 @@ fn a_port_that_would_close_is_a_blocker() {
 }
 
 #[test]
+fn input_rules_that_would_close_a_port_are_a_blocker() {
+    let with_ufw = |rule: &str| {
+        let ufw = ":INPUT DROP [0:0]\n:ufw-user-input - [0:0]\n-A INPUT -j ufw-user-input";
+        let listing = format!("{ENGINE_28}{ufw}\n-A ufw-user-input {rule} -j ACCEPT\n");
+        node_with(&listing, &["-p tcp -m conntrack --ctorigdstport 5432 -j DROP"])
+    };
+    let closed = with_ufw("-s 10.0.0.0/24");
+    assert_eq!(
+        problems(&closed),
+        "after the migration, the firewall would drop clients of port 443/tcp, in chain INPUT of iptables\n"
+    );
+    assert!(closed.blockers()[0].remedy.starts_with("ufw allow 443/tcp; or "));
+    assert_eq!(problems(&NodeFirewall { mode: FirewallMode::Forward, ..closed }), "");
+    assert_eq!(problems(&with_ufw("-p tcp -m tcp --dport 443")), "");
+    let unknown = problems(&with_ufw("-m set --match-set office src"));
+    assert!(unknown.starts_with("cannot tell whether the migration would close port 443/tcp"));
+}
+
+#[test]
+fn input_rules_keep_a_port_closed_by_ipv6() {
+    let mut node = node(&["-p tcp -m conntrack --ctorigdstport 443 -j DROP"]);
+    node.addresses.push(("2001:db8::1".parse().unwrap(), "eth0".to_owned()));
+    node.rules.tables.extend(tables("ip6tables", Family::Ipv6, "*filter\n:INPUT DROP [0:0]\n"));
+    assert_eq!(problems(&node), "");
+    assert_ne!(problems(&NodeFirewall { mode: FirewallMode::Forward, ..node }), "");
+}
+
+#[test]
 fn a_closed_port_does_not_open_by_ipv6() {
     for (rule, problem) in [
         ("-j DROP", "after the migration, port 443/tcp would be open to IPv6 clients"),
