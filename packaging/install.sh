@@ -10,11 +10,15 @@ runs its check-config, and installs it. Containers keep running.
 
   --key FILE       public key that must have signed SHA256SUMS; required for an http:// URL
   --format FORMAT  deb, rpm or tar (default: the installed one, otherwise detected from the package manager)
+  --firewall MODE  upgrade even if the input rules would close a published port: auto applies them, forward skips them
   --check          stop after check-config
   --force          install even if check-config fails or a newer version is installed
   --describe       print what this host has and needs, for swarmnet setup"
 # Files of an installation from the tar archive; written last, so it also marks a complete installation.
 FILE_LIST=/usr/share/doc/swarmnet/installed-files
+OPTIONS=/etc/swarmnet/swarmnet.toml
+# Exists while an upgraded node skips its input rules, because they would close a published port.
+FIREWALL_HOLD=/var/lib/swarmnet/firewall-hold
 # Most bytes of a download; the largest release file has a tenth.
 BYTES_MAX=200000000
 
@@ -22,13 +26,14 @@ fail() { echo "install.sh: $*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null; }
 
 read_arguments() {
-    source='' key='' format='' force='' mode=install
+    source='' key='' format='' firewall='' force='' mode=install
     # A script from a pipe has no folder, and other users may have filled the working directory.
     case $0 in *.sh) source=$(dirname "$0") ;; esac
     while [ $# -gt 0 ]; do
         case $1 in
             --key) key=${2:?--key needs a file}; shift ;;
             --format) format=${2:?--format needs deb, rpm or tar}; shift ;;
+            --firewall) firewall=${2:?--firewall needs auto or forward}; shift ;;
             --force) force=yes ;;
             --check | --describe) mode=${1#--} ;;
             --help | -h) echo "$USAGE"; exit ;;
@@ -37,6 +42,7 @@ read_arguments() {
         esac
         shift
     done
+    case $firewall in '' | auto | forward) ;; *) fail "--firewall: use auto or forward, not $firewall" ;; esac
     [ -n "$source" ] || fail "name the folder or the URL of the release files"
     case $source in
         http://*) [ -n "$key" ] || fail "anyone on the network can replace files from http://, and they run as root; use https://, or add --key PUBLIC_KEY" ;;
@@ -145,7 +151,7 @@ check_host() {
         fail "swarmnet does not start here; it needs glibc $glibc or newer, and a TMPDIR without noexec"
     [ "$(printf '%s\n' "$installed" "$version" | sort -V | tail -n 1)" = "$version" ] || [ -n "$force" ] ||
         fail "$installed is installed, which is newer than $version; use --force to downgrade"
-    "$work/root/usr/bin/swarmnet" check-config --before-install || [ -n "$force" ] ||
+    "$work/root/usr/bin/swarmnet" check-config --before-install ${firewall:+--firewall-chosen} || [ -n "$force" ] ||
         fail "this host is not ready; nothing was changed"
 }
 
@@ -182,7 +188,7 @@ remove_obsolete_files() {
 
 install_tar() {
     files=$(cd "$work/root" && find usr -type f)
-    [ -e /etc/swarmnet/swarmnet.toml ] || files="$files etc/swarmnet/swarmnet.toml"
+    [ -e $OPTIONS ] || files="$files etc/swarmnet/swarmnet.toml"
     # All files are copied before one is replaced, so a full disk leaves the old version whole.
     for file in $files; do
         install -D -m "$(stat -c %a "$work/root/$file")" "$work/root/$file" "/$file.new" || {
@@ -198,9 +204,22 @@ install_tar() {
     (cd "$work/root" && find usr -type f) | sed 's,^,/,' >$FILE_LIST
 }
 
+# Comes after the installation, because the earlier daemon would not start again with "forward".
+choose_firewall() {
+    if [ "$firewall" = auto ]; then
+        rm $FIREWALL_HOLD
+    else
+        # The daemon ends the hold when it sees the new value.
+        [ ! -e $OPTIONS ] || sed -i --follow-symlinks -E '/^\s*(swarmnet_)?firewall\s*=/Id' $OPTIONS
+        printf '\nfirewall = "forward"\n' >>$OPTIONS
+    fi
+    systemctl restart swarmnet.service || fail "swarmnet $version does not start; see: journalctl -u swarmnet"
+}
+
 install_package() {
     if [ "$installed" = "$version" ]; then echo "swarmnet $version is installed already"; else "install_$format"; fi
     systemctl start swarmnet.service || fail "swarmnet $version does not start; see: journalctl -u swarmnet"
+    if [ -n "$firewall" ] && [ -e $FIREWALL_HOLD ]; then choose_firewall; fi
     echo "✓ swarmnet $version runs"
 }
 

@@ -374,7 +374,10 @@ codes! {
             fix: "`swarmnet enable-forwarding`; for the table, see `journalctl -u swarmnet`";
         FirewallDropsClients = "firewall-drops-clients", "the firewall drops all clients of a published port",
             message: "chain … drops all IPv4 clients of 8080/tcp",
-            fix: "[accept these packets](../concepts/firewall.md#what-your-rules-see) in a rule or the chain's policy, unless that is intended";
+            fix: "[accept these packets](../concepts/firewall.md#what-your-rules-see) in a rule or the chain's policy, unless that is intended",
+            message: "the firewall closes 8080/tcp of service web on every node that publishes it",
+            cause: "no input rule accepts the port",
+            fix: "run the printed command, such as `ufw allow 8080/tcp`, or publish the port only at 127.0.0.1";
         FirewallDropsEgress = "firewall-drops-egress", "the firewall drops the egress of tasks",
             message: "chain … drops the egress of tasks",
             fix: "[accept these packets](../concepts/firewall.md#what-your-rules-see) in a rule or the chain's policy, unless that is intended";
@@ -387,8 +390,11 @@ codes! {
             fix: "[enable it](../concepts/ipv6.md#ipv6-egress), and restart the container";
         FirewallBypassed = "firewall-bypassed", "firewall rules have no effect on published ports",
             message: "firewall rules have no effect on published ports",
-            cause: "the node has `firewall = \"bypass\"`, as after an upgrade",
+            cause: "the node has `firewall = \"bypass\"`",
             fix: "check the rules, and [choose `auto`](../concepts/firewall.md#published-ports)";
+        FirewallUndecided = "firewall-undecided", "an upgraded node skips its input rules, so that no port closes",
+            message: "the input rules do not apply to published ports yet; they may close 8080/tcp",
+            fix: "[open the ports and apply the rules](../guides/upgrade.md#if-the-firewall-would-close-a-port), or set `firewall = \"forward\"`";
         FirewallOpenIpv6 = "firewall-open-ipv6", "the firewall closes a published port only for IPv4",
             message: "the firewall closes 8080/tcp to the internet only for IPv4",
             fix: "add the same rules with `ip6tables`";

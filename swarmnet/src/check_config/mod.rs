@@ -11,6 +11,7 @@ mod network_managers;
 mod observe;
 pub(crate) mod preflight;
 mod processes;
+pub(crate) mod upgrade;
 
 use crate::config::Config;
 

@@ -13,9 +13,12 @@ pub(crate) struct CheckConfigArgs {
     /// Daemon configuration file [default: /etc/swarmnet/swarmnet.toml, if it exists]
     #[arg(long, value_name = "FILE", env = "SWARMNET_CONFIG", value_parser = path)]
     pub(crate) config: Option<PathBuf>,
-    /// Only warn if nft is missing (the package installs it) or Docker Swarm is active
+    /// Only warn if nft is missing (the package installs it) or Docker Swarm is active, and fail if the upgrade would close a published port
     #[arg(long)]
     pub(crate) before_install: bool,
+    /// Do not check whether the upgrade would close a published port
+    #[arg(long, requires = "before_install")]
+    pub(crate) firewall_chosen: bool,
 }
 
 #[derive(Args, Debug)]

@@ -83,7 +83,7 @@ pub(crate) struct DaemonArgs {
     /// How VXLAN packets are encapsulated [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_ENCAPSULATION", ignore_case = true)]
     pub(crate) encapsulation: Option<Encapsulation>,
-    /// Whether the node's firewall filters published ports [default: auto; bypass on an upgraded node]
+    /// Whether the node's firewall filters published ports [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_FIREWALL", ignore_case = true)]
     pub(crate) firewall: Option<Firewall>,
     /// UDP port for encrypted networks [default: 7946]

@@ -30,6 +30,9 @@ pub(crate) struct SetupArgs {
     /// Upgrade even if `swarmnet status` reports faults; a new fault still stops the upgrade
     #[arg(long)]
     pub(crate) ignore_faults: bool,
+    /// Upgrade even if a node's input rules would close a published port: auto applies them there, forward skips them
+    #[arg(long, value_name = "MODE", value_parser = ["auto", "forward"])]
+    pub(crate) firewall: Option<String>,
     /// Check all hosts and print the plan without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,

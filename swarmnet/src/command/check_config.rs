@@ -10,7 +10,10 @@ use crate::config::Config;
 pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {
     let config = Config::load(&DaemonArgs { config: args.config, ..DaemonArgs::default() })?;
     let runtime = super::api::runtime()?;
-    let results = runtime.block_on(check_config::run(&config, args.before_install));
+    let mut results = runtime.block_on(check_config::run(&config, args.before_install));
+    if args.before_install && !args.firewall_chosen {
+        results.extend(runtime.block_on(check_config::upgrade::closing_ports(&config)));
+    }
     let mut out = stdout();
     for CheckResult { mark, what, remedy } in &results {
         writeln!(out, "{mark} {what}")?;

@@ -69,11 +69,11 @@ fn run_whole(args: &DaemonArgs) -> anyhow::Result<()> {
     preflight::check_attach_mode(config.attach_mode)?;
     files::ensure_directory(&config.state_dir)?;
     let _lock = files::lock(&config.state_dir)?;
-    firewall_mode::mark_new_node(&config)?;
-    config.node_rules.firewall = firewall_mode::of(&config);
     let threads = std::thread::available_parallelism().map_or(1, usize::from).max(THREADS_MIN);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(threads).enable_all().build()?;
+    runtime.block_on(firewall_mode::decide(&config))?;
+    config.node_rules.firewall = firewall_mode::of(&config);
     let result = match args.cleanup {
         true => runtime.block_on(cleanup::run(config)),
         false => runtime.block_on(daemon::run(config)),

@@ -91,7 +91,7 @@ pub(crate) struct Config {
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,
     pub(crate) node_rules: NodeRules,
-    /// `None` for the default of `firewall_mode`.
+    /// Value of the option, if it is given. `firewall_mode` has the mode that applies.
     pub(crate) firewall: Option<FirewallMode>,
     /// `None` to serve the API only on the socket.
     pub(crate) tcp_api: Option<TcpApi>,

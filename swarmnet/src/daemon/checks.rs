@@ -15,7 +15,7 @@ use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::health::Finding;
 use tokio::sync::watch;
 
-use crate::config::Config;
+use crate::config::{Config, firewall_mode};
 use crate::engine::second_writers;
 use crate::engine::setup::EngineSetup;
 
@@ -127,6 +127,7 @@ async fn firewall(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Findi
     let uncalled = firewall.rules.uncalled_user_chains();
     let mut findings: Vec<Finding> =
         uncalled.iter().map(|chain| uncalled_chain(&host, chain)).collect();
+    findings.extend(firewall_mode::finding(&config, &host).await);
     let judge = move || {
         let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
         firewall.findings(&evidence, config.node_rules.firewall, config.attach_mode.into(), &host)

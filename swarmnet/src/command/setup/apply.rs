@@ -21,6 +21,8 @@ pub(super) struct Setup<'a> {
     pub(super) hosts: &'a [Host],
     pub(super) facts: Vec<HostFacts>,
     pub(super) release: &'a Release,
+    /// Further options of `install.sh`, as words of a shell.
+    pub(super) installer_options: String,
     pub(super) steps: Vec<Step>,
     /// Index of the host that is asked about the swarm.
     pub(super) manager: usize,
@@ -51,7 +53,8 @@ impl Setup<'_> {
         let facts = &self.facts[index];
         let role = match action {
             Action::Install => {
-                installer::install(host, self.release, &facts.package).await?;
+                installer::install(host, self.release, &facts.package, &self.installer_options)
+                    .await?;
                 return Ok("✓ installed");
             }
             Action::Upgrade => {
@@ -80,7 +83,7 @@ impl Setup<'_> {
     }
 
     async fn upgrade(&self, host: &Host, facts: &HostFacts) -> anyhow::Result<()> {
-        installer::install(host, self.release, &facts.package).await?;
+        installer::install(host, self.release, &facts.package, &self.installer_options).await?;
         let role = if facts.is_manager { Role::Manager } else { Role::Worker };
         let healthy = async || {
             check_daemon(host, &facts.offered).await?;

@@ -15,12 +15,22 @@ pub(super) async fn describe(host: &Host, release: &Release) -> anyhow::Result<S
 }
 
 /// Returns the lines of the package's `check-config`.
-pub(super) async fn check(host: &Host, release: &Release, package: &str) -> anyhow::Result<String> {
-    run(host, release, &[SCRIPT, SUMS, package], "--check").await
+pub(super) async fn check(
+    host: &Host,
+    release: &Release,
+    package: &str,
+    options: &str,
+) -> anyhow::Result<String> {
+    run(host, release, &[SCRIPT, SUMS, package], &format!("--check {options}")).await
 }
 
-pub(super) async fn install(host: &Host, release: &Release, package: &str) -> anyhow::Result<()> {
-    run(host, release, &[SCRIPT, SUMS, package], "").await.map(drop)
+pub(super) async fn install(
+    host: &Host,
+    release: &Release,
+    package: &str,
+    options: &str,
+) -> anyhow::Result<()> {
+    run(host, release, &[SCRIPT, SUMS, package], options).await.map(drop)
 }
 
 async fn run(

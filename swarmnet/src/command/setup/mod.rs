@@ -130,8 +130,18 @@ async fn prepare<'a>(
     let steps =
         plan::plan(&facts, swarm.as_ref(), args.managers.into(), args.advertise_addr.as_deref())?;
     let manager = manager.unwrap_or_default();
-    let mut setup =
-        Setup { hosts, facts, release, steps, manager, known_faults: Vec::new(), wait: args.wait };
+    let installer_options =
+        args.firewall.as_ref().map(|mode| format!("--firewall {mode}")).unwrap_or_default();
+    let mut setup = Setup {
+        hosts,
+        facts,
+        release,
+        installer_options,
+        steps,
+        manager,
+        known_faults: Vec::new(),
+        wait: args.wait,
+    };
     check_hosts(&setup, progress).await?;
     network::try_ports(&setup, progress).await?;
     if setup.steps.iter().any(|(_, action)| *action == Action::Upgrade) {
@@ -151,8 +161,9 @@ async fn prepare<'a>(
 /// Runs the release's `check-config` on each host that has a step, and prints the warnings.
 async fn check_hosts(setup: &Setup<'_>, progress: &Progress<'_>) -> anyhow::Result<()> {
     let check = async |host: usize| {
-        let lines =
-            installer::check(&setup.hosts[host], setup.release, &setup.facts[host].package).await?;
+        let package = &setup.facts[host].package;
+        let options = &setup.installer_options;
+        let lines = installer::check(&setup.hosts[host], setup.release, package, options).await?;
         lines
             .lines()
             .filter(|line| !line.starts_with('✓'))
