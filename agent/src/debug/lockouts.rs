@@ -34,7 +34,7 @@ impl<'a> ModeChange<'a> {
         let open = PublishRules::default();
         let mut published: Vec<(&PublishedPort, &PublishRules)> = Vec::new();
         for service in services(view) {
-            published.extend(service.ports.iter().map(|port| (port, &service.publish)));
+            published.extend(service.mesh_ports().map(|(_, port)| (port, &service.publish)));
         }
         for assigned in tasks(view).filter(|assigned| !assigned.task.desired_state.is_terminal()) {
             let owner = service(view, &assigned.task.service_id);

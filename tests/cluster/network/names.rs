@@ -244,7 +244,12 @@ pub(crate) fn names_need_nothing_of_the_host(lab: &Lab) {
     lab.form();
     lab.docker("network create --driver overlay front");
     lab.create(&format!("--name server --network front {} whoami", on("node01")));
-    let accepted = ["-i lo", "-m conntrack --ctstate ESTABLISHED", "-p tcp --dport 2377"];
+    let accepted = [
+        "-i lo",
+        "-m conntrack --ctstate ESTABLISHED",
+        "-p tcp --dport 2377",
+        "-i eth0 -p tcp --dport 53",
+    ];
     for rule in accepted {
         lab.sh("node02", &format!("iptables -A INPUT {rule} -j ACCEPT"));
     }
