@@ -128,7 +128,7 @@ codes! {
             message: "service app started after the timeout, although db is not ready",
             fix: "check that service";
         IneffectiveSetting = "ineffective-setting", "a label, field or option does not work as configured",
-            message: "service web: label … has no effect<br>service web: … is stored but has no effect",
+            message: "service web: label …: unknown on a service<br>service web: … is stored but has no effect",
             cause: "an API warning still applies; only managers report unknown fields",
             fix: "correct the definition",
             message: "service db: with start-first, two tasks write to volume data concurrently",

@@ -5,9 +5,8 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarmnet_model::AttachRequest;
-use swarmnet_model::labels::{BANDWIDTH_PREFIX, BadLabel, EGRESS_PREFIX, with_prefix};
+use swarmnet_model::labels::Place;
 use swarmnet_model::limits::CALL_TIMEOUT;
-use swarmnet_model::policy::labels::refuse_all;
 use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::view::network;
 use swarmnet_model::{AttachedEndpoint, AttachedNetworks, CallError, NetworkId, TaskId};
@@ -92,14 +91,9 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
         return create_local(x, document, bytes, warnings).await;
     }
     let labels = serde_json::from_value(document["Labels"].clone()).unwrap_or_default();
-    refuse_all(&labels, "no effect on a standalone container: isolate its network")
+    Place::StandaloneContainer
+        .check_new(&labels)
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let for_services =
-        with_prefix(&labels, EGRESS_PREFIX).chain(with_prefix(&labels, BANDWIDTH_PREFIX));
-    if let Some(label) = for_services.map(|(label, _)| label).min() {
-        let refusal = BadLabel::new(label, "no effect on a standalone container: create a service");
-        return Err(ApiError::bad_request(refusal.to_string()));
-    }
     let needs_egress = named.iter().all(|network| network.of_swarm);
     let wanted: Result<Vec<_>, _> = of_swarm().map(|network| body.wanted(&network.name)).collect();
     let request = AttachRequest {

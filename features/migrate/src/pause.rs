@@ -7,12 +7,11 @@ use anyhow::bail;
 use swarmnet_docker_client::objects::Node;
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::NodeId;
-
-pub(super) const LABEL: &str = "swarmnet.move";
+use swarmnet_model::labels::MIGRATION_MARK;
 
 /// Returns the leading manager and the former availability of a paused node.
 pub(super) fn mark(node: &Node) -> Option<(&str, &str)> {
-    node.spec.labels.get(LABEL)?.split_once(':')
+    node.spec.labels.get(MIGRATION_MARK)?.split_once(':')
 }
 
 /// Returns a node as it was before the pause.
@@ -24,7 +23,7 @@ pub(super) fn unpaused(node: &Node) -> Node {
             before.spec.set_availability(availability);
         }
         let mut labels = node.spec.labels.clone();
-        labels.remove(LABEL);
+        labels.remove(MIGRATION_MARK);
         before.spec.set_labels(&labels);
     }
     before
@@ -43,7 +42,7 @@ pub(super) async fn pause(engine: &Api, leader: &NodeId) -> anyhow::Result<()> {
         }
         let spec = &mut node.spec;
         let mut labels = spec.labels.clone();
-        labels.insert(LABEL.to_owned(), format!("{leader}:{}", spec.availability));
+        labels.insert(MIGRATION_MARK.to_owned(), format!("{leader}:{}", spec.availability));
         spec.set_labels(&labels);
         if spec.availability == "active" {
             spec.set_availability("pause");

@@ -11,6 +11,7 @@ use swarmnet_engine_api::migrate::{self, DockerAnswers};
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::control;
 use swarmnet_manager::ids::OsIds;
+use swarmnet_model::labels::MIGRATION_MARK;
 use swarmnet_model::migrate::{Blocker, ImportedTask};
 use swarmnet_model::{NodeId, Tables};
 
@@ -117,8 +118,7 @@ fn other_leader(nodes: &[Node], own: &NodeId) -> Option<Blocker> {
     let leader = nodes.iter().find(|node| node.id == id).map_or(id, Node::hostname);
     let remedy = format!(
         "wait, or run \"swarmnet migrate --back\" there. If it is lost, for each node: docker node update \
-         --availability active --label-rm {} NODE",
-        pause::LABEL
+         --availability active --label-rm {MIGRATION_MARK} NODE"
     );
     Some(Blocker::new(format!("{leader} has begun the migration"), remedy))
 }

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use swarmnet_model::labels::Place;
 use swarmnet_model::{
     CallError, Cluster, ClusterSpec, Code, IdSource, RootCa, SecretText, Tables, Timestamp,
-    Version, compat, labels,
+    Version, compat,
 };
 
 use crate::ca::{self, JoinToken};
@@ -40,7 +41,7 @@ pub(super) fn update(
     if spec.node_cert_expiry < CERT_EXPIRY_MIN {
         return Err(CallError::invalid("minimum certificate expiry time is: 1h0m0s"));
     }
-    spec.labels.check(labels::PREFIX)?;
+    Place::Swarm.check_changes(&spec.labels, &present.spec.labels)?;
     let mut cluster = Cluster::clone(present);
     cluster.spec =
         ClusterSpec { labels: compat::without_reserved(&spec.labels).into(), ..spec.clone() };

@@ -4,10 +4,8 @@
 
 use std::net::IpAddr;
 
-use swarmnet_model::labels::egress_source::{
-    EgressSource, HOST_IPV4_OPTION, HOST_IPV6_OPTION, option_for,
-};
-use swarmnet_model::labels::{BadLabel, EGRESS_PREFIX, EGRESS_SOURCE, with_prefix};
+use swarmnet_model::labels::egress_source::{EgressSource, option_for};
+use swarmnet_model::labels::{BadLabel, EGRESS_SOURCE};
 use swarmnet_model::limits::EGRESS_SOURCES_MAX;
 use swarmnet_model::{CallError, NetworkSpec, Service, ServiceSpec, Tables};
 
@@ -26,14 +24,8 @@ pub(super) fn check_service(
     }
 }
 
-/// Checks the options and labels of a new network.
+/// Checks the options of a new network.
 pub(super) fn check_network(tables: &Tables, spec: &NetworkSpec) -> Result<(), CallError> {
-    if let Some((label, _)) = with_prefix(&spec.labels, EGRESS_PREFIX).next() {
-        let reason = format!(
-            "no effect on a network: use the option {HOST_IPV4_OPTION} or {HOST_IPV6_OPTION}"
-        );
-        return Err(BadLabel::new(label, reason).into());
-    }
     spec.as_source().check().map_err(CallError::invalid)?;
     let source = spec.as_source().source();
     let Some(first) = source.prefixes().next().map(|prefix| prefix.ip()) else { return Ok(()) };

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::rules::warnings;
+use swarmnet_model::labels::egress_source::{HOST_IPV4_OPTION, HOST_IPV6_OPTION};
+use swarmnet_model::rules::{service_labels, warnings};
 use swarmnet_model::{NetworkId, PredefinedNetwork};
 
 use super::*;
-use crate::control::labels;
 use crate::control::validate::check_spec;
-use crate::world::{World, service};
+use crate::control::{labels, network};
+use crate::world::{START, World, service};
 
 const FLOATING: &str = "service web publish=80:80 swarmnet.publish.floating=192.0.2.9";
 
@@ -18,7 +19,10 @@ fn spec(words: &str) -> ServiceSpec {
 
 /// Returns the refusal of a new service; empty if it is accepted.
 fn refusal(tables: &Tables, spec: &ServiceSpec) -> String {
-    let checked = check_spec(spec).and_then(|()| labels::check(tables, spec, None));
+    let checked = service_labels::check_changes(spec, None)
+        .map_err(CallError::from)
+        .and_then(|()| check_spec(spec))
+        .and_then(|()| labels::check(tables, spec, None));
     checked.err().map(|error| error.message).unwrap_or_default()
 }
 
@@ -70,9 +74,10 @@ fn the_label_is_refused_where_it_would_have_no_effect() {
     on_container.task.container.labels.extend([label.clone()]);
     assert!(refusal(&tables, &on_container).contains("source: no effect on a container"));
 
-    let mut on_network = NetworkSpec::default();
+    let mut on_network = NetworkSpec { name: "net".to_owned(), ..NetworkSpec::default() };
     on_network.labels.extend([label]);
-    assert!(network_refusal("", &on_network).contains("source: no effect on a network"));
+    let refusal = network::create(&tables, &on_network, START, &mut || 1).unwrap_err();
+    assert!(refusal.message.contains("source: no effect on a network"), "{refusal}");
 }
 
 #[test]

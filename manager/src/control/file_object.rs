@@ -1,5 +1,6 @@
 //! Pure: calls about secrets and configs: create, update, remove.
 
+use swarmnet_model::labels::Place;
 use swarmnet_model::limits::{CONFIG_BYTES_BOUND, FILE_OBJECTS_BYTES_MAX, SECRET_BYTES_BOUND};
 use swarmnet_model::name::check_file_object_name;
 use swarmnet_model::{
@@ -19,6 +20,7 @@ pub(super) fn create(
 ) -> Result<CallDecision, CallError> {
     let kind = spec.kind.as_str();
     check_file_object_name(&spec.name)?;
+    Place::File.check_new(&spec.labels)?;
     let Some(data) = &spec.data else { return Err(wrong_size(spec.kind)) };
     check_size(spec.kind, data)?;
     check_room(tables, data)?;
@@ -52,6 +54,7 @@ pub(super) fn update(
     if present.version != version {
         return Err(CallError::out_of_sequence());
     }
+    Place::File.check_changes(&spec.labels, &present.labels)?;
     let newest = present.newest().map(|(_, data)| data);
     let data = spec.data.clone().filter(|data| Some(data) != newest);
     let is_renamed = !spec.name.is_empty() && spec.name != present.name;

@@ -161,6 +161,7 @@ fn holder(
 #[cfg(test)]
 mod tests {
     use swarmnet_model::policy::protection::losses;
+    use swarmnet_model::rules::service_labels;
     use swarmnet_model::{DesiredState, TaskState};
 
     use super::*;
@@ -179,8 +180,10 @@ mod tests {
     fn refusal(given: &str, words: &str) -> String {
         let mut spec = service("s_new", &words.split(' ').collect::<Vec<_>>()).spec;
         spec.labels.insert("com.docker.stack.namespace".to_owned(), "s".to_owned());
-        let checked =
-            check_spec(&spec).and_then(|()| check(&World::given(given).tables, &spec, None));
+        let checked = service_labels::check_changes(&spec, None)
+            .map_err(CallError::from)
+            .and_then(|()| check_spec(&spec))
+            .and_then(|()| check(&World::given(given).tables, &spec, None));
         checked.err().map(|error| error.message).unwrap_or_default()
     }
 

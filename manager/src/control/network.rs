@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::labels::{BANDWIDTH_PREFIX, BadLabel, RESERVED_ADDRESSES, with_prefix};
+use swarmnet_model::labels::{BadLabel, Place, RESERVED_ADDRESSES};
 use swarmnet_model::name::{check_dns_name, short_list};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
@@ -35,9 +35,7 @@ pub(super) fn create(
     check_name(tables, &spec.name)?;
     check_ingress(tables, spec)?;
     check_mtu(spec)?;
-    if let Some((label, _)) = with_prefix(&spec.labels, BANDWIDTH_PREFIX).next() {
-        return Err(BadLabel::new(label, "no effect on a network: set it on the services").into());
-    }
+    Place::Network.check_new(&spec.labels)?;
     egress_source::check_network(tables, spec)?;
     let mut subnet = subnet::choose(tables, spec)?;
     check_reserved(spec, subnet.subnet)?;
@@ -69,6 +67,7 @@ pub(super) fn create_on_nodes(
     ids: &mut dyn IdSource,
 ) -> Result<CallDecision, CallError> {
     check_name(tables, &spec.name)?;
+    Place::NodeNetwork.check_new(&spec.labels)?;
     let id = NetworkId::generate(ids);
     let network = NodeNetwork {
         id: id.clone(),
@@ -151,7 +150,6 @@ fn check_ingress(tables: &Tables, spec: &NetworkSpec) -> Result<(), CallError> {
 }
 
 fn check_reserved(spec: &NetworkSpec, subnet: Ipv4Network) -> Result<(), BadLabel> {
-    spec.labels.check(RESERVED_ADDRESSES.name)?;
     let mut reserved = spec.labels.options().reserved_addresses.iter().flatten();
     let Some(address) = reserved.find(|address| !subnet.contains(**address)) else { return Ok(()) };
     Err(BadLabel::new(RESERVED_ADDRESSES, format!("{address} is outside the subnet {subnet}")))

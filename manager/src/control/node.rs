@@ -1,5 +1,6 @@
 //! Pure: node calls: update, remove.
 
+use swarmnet_model::labels::Place;
 use swarmnet_model::{
     Call, CallError, Code, Node, NodeId, NodeSpec, NodeState, Role, Tables, Version, compat,
 };
@@ -26,6 +27,7 @@ pub(super) fn update(
         return Err(CallError::out_of_sequence());
     }
     check_role(tables, present, spec.role)?;
+    Place::Node.check_changes(&spec.labels, &present.spec.labels)?;
     let mut node = present.clone();
     node.spec = NodeSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
     lost_labels::forget_those_set(&mut node);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::labels::{ALLOW, BadLabel, NetworkLabels, POLICY_PREFIX, TRUSTED, with_prefix};
+use swarmnet_model::labels::{BadLabel, NetworkLabels, POLICY_PREFIX, Place, TRUSTED, with_prefix};
 use swarmnet_model::policy::labels;
 use swarmnet_model::{CallError, Cluster, NetworkId, Tables};
 
@@ -31,6 +31,7 @@ pub(super) fn set(
             None => return Err(BadLabel::new(label, "the network has no such label").into()),
         }
     }
+    Place::Network.check_changes(&labels, &network.spec.labels)?;
     Ok(CallDecision::done(Change::SetNetworkLabels {
         id: id.clone(),
         expected: network.version,
@@ -68,15 +69,11 @@ pub(super) fn admit(
 /// Checks a change; returns true if it writes policy labels.
 fn check(tables: &Tables, change: &Change) -> Result<bool, CallError> {
     if let Change::CreateService(service) | Change::UpdateService { service, .. } = change {
-        labels::check_service(&service.spec)?;
-        let stored = tables.services.get(&service.id).map(|it| &it.spec.options().allow);
-        labels::check_callers(ALLOW.name, &service.spec.options().allow, stored)?;
+        labels::check_egress(&service.spec)?;
         Ok(with_prefix(&service.spec.labels, POLICY_PREFIX).next().is_some())
     } else if let Change::CreateNetwork(network) = change {
         labels::check_callers(TRUSTED.name, &network.spec.labels.options().trusted, None)?;
         check_network(&network.spec.labels, network.spec.ingress)
-    } else if let Change::CreateNodeNetwork(network) = change {
-        Ok(labels::refuse_all(&network.spec.labels, ONLY_OVERLAYS).map(|()| false)?)
     } else if let Change::SetNetworkLabels { id, labels, .. } = change {
         let stored = tables.networks.get(id).map(|it| &it.spec.labels.options().trusted);
         labels::check_callers(TRUSTED.name, &labels.options().trusted, stored)?;
@@ -90,7 +87,6 @@ fn check_network(labels: &NetworkLabels, is_ingress: bool) -> Result<bool, CallE
     if is_ingress {
         labels::refuse_all(labels, ONLY_OVERLAYS)?;
     }
-    labels.check(POLICY_PREFIX)?;
     Ok(with_prefix(labels, POLICY_PREFIX).next().is_some())
 }
 
@@ -100,6 +96,7 @@ mod tests {
 
     use swarmnet_model::diagnostics::flows::{Flow, FlowId, FlowSum, NodeFlows, Verdict};
     use swarmnet_model::policy::suggest::Stack;
+    use swarmnet_model::rules::service_labels;
     use swarmnet_model::service::STACK_LABEL;
 
     use super::*;
@@ -116,6 +113,7 @@ mod tests {
             .container
             .labels
             .extend(container_label.map(|it| (it.to_owned(), "a".to_owned())));
+        service_labels::check_changes(&new.spec, None).map_err(|error| error.to_string())?;
         let admitted = admit(tables, CallDecision::done(Change::CreateService(Box::new(new))));
         admitted.map(|it| it.changes.len()).map_err(|error| error.message)
     }
@@ -137,7 +135,7 @@ mod tests {
         let tables = World::given("node n1 manager\nnetwork apps 10.0.1.0/24").tables;
         for (words, on_container, reason) in [
             ("swarmnet.policy.alow=a", None, "label swarmnet.policy.alow: unknown on a service"),
-            ("swarmnet.policy.isolate=stacks", None, "unknown on a service"),
+            ("swarmnet.policy.isolate=stacks", None, "no effect on a service"),
             ("swarmnet.policy.allow=all", None, "use *:80 for any caller"),
             ("swarmnet.policy.allow=api,443", None, "or service/443"),
             ("swarmnet.policy.allow=", None, "\"\" is not a caller"),

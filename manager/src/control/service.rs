@@ -1,8 +1,8 @@
 //! Pure: service calls: create, update, roll back, remove.
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
-use swarmnet_model::rules::scale_up;
 use swarmnet_model::rules::service_versions::{self, NextVersion, has_newest_data};
+use swarmnet_model::rules::{scale_up, service_labels};
 use swarmnet_model::{
     CallError, Code, IdSource, PublishMode, RegistryAccess, RegistryAuth, RegistryLogin,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
@@ -25,6 +25,7 @@ pub(super) fn create(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<CallDecision, CallError> {
+    service_labels::check_changes(spec, None)?;
     check_spec(spec)?;
     check_name(tables, &spec.name)?;
     check_surroundings(tables, spec, None)?;
@@ -62,6 +63,7 @@ pub(super) fn update(
         let message = "service mode change is not allowed";
         return Err(CallError::manager(Code::Unimplemented, message));
     }
+    service_labels::check_changes(spec, Some(&present.spec))?;
     check_spec(spec)?;
     check_surroundings(tables, spec, Some(id))?;
     scale_up::check(tables, present, spec)?;

@@ -7,8 +7,9 @@ use std::net::IpAddr;
 
 use super::bandwidth::{Direction, Rate};
 use super::container::Gpus;
-use super::label::{BadLabel, Labels, with_prefix};
+use super::label::Labels;
 use super::parsed::{LabelReport, Options, ParsedLabels};
+use super::place::Place;
 use super::policy::{Isolation, Mode};
 use super::port_addresses;
 use super::schedule::Schedule;
@@ -28,7 +29,7 @@ impl Options for ServiceOptions {
     fn read(labels: &Labels, report: &mut LabelReport) -> Self {
         let mut it = Self::read_valid(labels, report);
         for prefix in [PUBLISH_PREFIX, POLICY_PREFIX, EGRESS_PREFIX] {
-            report.faults.extend(unknown(labels, prefix, "service", Self::LABELS));
+            report.faults.extend(Place::Service.wrong_names(labels, prefix));
         }
         report.faults.extend(port_addresses::malformed(&it.port_addresses));
         let has = |name| labels.contains_key(name);
@@ -56,7 +57,7 @@ impl Options for NetworkOptions {
     fn read(labels: &Labels, report: &mut LabelReport) -> Self {
         let it = Self::read_valid(labels, report);
         let strictest = report.is_invalid(ISOLATE.name).then_some(Isolation::Services);
-        report.faults.extend(unknown(labels, POLICY_PREFIX, "network", Self::LABELS));
+        report.faults.extend(Place::Network.wrong_names(labels, POLICY_PREFIX));
         Self { isolate: it.isolate.or(strictest), ..it }
     }
 }
@@ -71,21 +72,6 @@ impl Options for FileOptions {
     fn read(labels: &Labels, report: &mut LabelReport) -> Self {
         Self::read_valid(labels, report)
     }
-}
-
-/// Returns the fault of the first unknown label with a prefix.
-fn unknown(
-    labels: &Labels,
-    prefix: &'static str,
-    object: &str,
-    known: &[&str],
-) -> Option<BadLabel> {
-    let is_known = |name: &str| {
-        known.iter().any(|label| name == *label || label.ends_with('.') && name.starts_with(*label))
-    };
-    let (name, _) = with_prefix(labels, prefix).find(|(name, _)| !is_known(name))?;
-    let alike = Vec::from_iter(known.iter().copied().filter(|it| it.starts_with(prefix)));
-    Some(BadLabel::new(name, format!("unknown on a {object}, use one of {}", alike.join(", "))))
 }
 
 impl ServiceOptions {

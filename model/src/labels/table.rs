@@ -25,11 +25,12 @@ use crate::locality::Locality;
 use crate::spelling::{duration, joined_at, keyword, list};
 
 pub const PREFIX: &str = "swarmnet.";
-/// Prefixes of the labels that limit access. An unknown label there is invalid: a typing error must open nothing.
+/// Prefixes of the labels that limit access. A stored unknown label there is invalid: it must open nothing.
 pub const POLICY_PREFIX: &str = "swarmnet.policy";
 pub const PUBLISH_PREFIX: &str = "swarmnet.publish.";
 pub const EGRESS_PREFIX: &str = "swarmnet.egress";
-pub const BANDWIDTH_PREFIX: &str = "swarmnet.bandwidth";
+/// Label with which `swarmnet migrate` marks the nodes that it has paused.
+pub const MIGRATION_MARK: &str = "swarmnet.move";
 
 macro_rules! labels {
     ($($id:ident: $value:ty = $name:literal, $parse:expr, $respell:expr, $help:expr;)+) => {

@@ -18,6 +18,10 @@ use crate::{moment, spelling};
 pub(crate) const NOBODY: IpNetwork =
     IpNetwork::V4(Ipv4Network::new_checked(Ipv4Addr::UNSPECIFIED, 32).unwrap());
 
+/// Shortest prefixes in which host bits are taken for the address of a host in that network.
+const IPV4_HOST_PREFIX_MIN: u8 = 8;
+const IPV6_HOST_PREFIX_MIN: u8 = 16;
+
 /// Address of a service on one network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FixedAddress {
@@ -143,4 +147,28 @@ pub(crate) fn prefix(text: &str) -> Result<IpNetwork, String> {
     let prefix = text.parse().and_then(|it: IpNetwork| IpNetwork::new(it.network(), it.prefix()));
     let expected = "not an address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32";
     expect(prefix.ok(), text, expected)
+}
+
+/// Refuses a list with a very short prefix that has host bits, such as `198.51.100.0/2`: its length has lost a digit.
+/// The parsers accept such a prefix, so that a stored one keeps its meaning.
+///
+/// # Errors
+/// A text with the first such prefix and its meaning.
+pub fn check_prefix_lengths(text: &str) -> Result<(), String> {
+    entries(&spelling::list(text)).try_for_each(check_prefix_length)
+}
+
+/// Checks one entry of such a list. In a policy, it may have brackets and ports.
+pub(crate) fn check_prefix_length(entry: &str) -> Result<(), String> {
+    let Some((address, rest)) = entry.trim_start_matches('[').split_once('/') else {
+        return Ok(());
+    };
+    let length = rest.split([':', ']']).next().unwrap_or(rest);
+    let Ok(written) = format!("{address}/{length}").parse::<IpNetwork>() else { return Ok(()) };
+    let shortest = if written.is_ipv4() { IPV4_HOST_PREFIX_MIN } else { IPV6_HOST_PREFIX_MIN };
+    if written.prefix() >= shortest || written.ip() == written.network() {
+        return Ok(());
+    }
+    let meaning = format!("{}/{}", written.network(), written.prefix());
+    Err(format!("{written} means {meaning}: correct the length, or write {meaning}"))
 }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use ipnetwork::IpNetwork;
 
-use crate::labels::value::prefix;
+use crate::labels::value::{check_prefix_length, prefix};
 use crate::spelling;
 
 /// Characters of a wrong word that an error repeats; more than any prefix has.
@@ -76,6 +76,7 @@ fn read_line(line: &str, source: Source) -> Result<Vec<IpNetwork>, String> {
 fn read_word(word: &str) -> Result<IpNetwork, String> {
     let end = word.char_indices().nth(WORD_MAX).map_or(word.len(), |(index, _)| index);
     let prefix = prefix(&word[..end])?;
+    check_prefix_length(word)?;
     match prefix.ip() {
         IpAddr::V4(address) if !word.contains('/') && is_netmask(address.to_bits()) => {
             let length = address.to_bits().leading_ones();
@@ -134,6 +135,14 @@ mod tests {
             assert_eq!(read(&printed, Source::File), Ok(prefixes));
             true
         });
+    }
+
+    #[test]
+    fn a_list_that_ends_inside_a_prefix_length_is_refused() {
+        assert_eq!(
+            file("192.0.2.0/24\n198.51.100.0/2"),
+            "line 2: 198.51.100.0/2 means 192.0.0.0/2: correct the length, or write 192.0.0.0/2"
+        );
     }
 
     #[test]

@@ -221,7 +221,7 @@ mod tests {
         assert!(error(PUBLISH_ADDRESS.name, "10.0.0.1,eth0").contains("\"eth0\""));
         assert!(
             error("swarmnet.publish.alow", "10.0.0.0/8")
-                .contains("alow: unknown on a service, use one of")
+                .contains("alow: unknown on a service; did you mean swarmnet.publish.allow?")
         );
         assert!(error(PUBLISH_PREFER.name, "yes").contains("is not local"));
         let many = vec!["10.0.0.1"; PREFIXES_PER_RULE_MAX + 1].join(",");

@@ -23,7 +23,7 @@ pub fn for_nodes(labels: &Labels) -> ServiceLabels {
     Labels::from_iter(found.map(|(name, value)| (name.clone(), value.clone()))).into()
 }
 
-/// Checks the policy of a service.
+/// Checks the stored policy of a service.
 ///
 /// # Errors
 /// `BadLabel` for the first fault.
@@ -33,6 +33,14 @@ pub fn check_service(spec: &ServiceSpec) -> Result<(), BadLabel> {
         "no effect on a container: use --label, or `deploy: labels:` in a stack",
     )?;
     spec.labels.check(POLICY_PREFIX)?;
+    check_egress(spec)
+}
+
+/// Checks that the egress policy of a service can hold.
+///
+/// # Errors
+/// `BadLabel` with the networks that it needs.
+pub fn check_egress(spec: &ServiceSpec) -> Result<(), BadLabel> {
     if spec.options().egress.is_some() && !can_limit_egress(spec) {
         return Err(BadLabel::new(
             EGRESS,

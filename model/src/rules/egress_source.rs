@@ -10,7 +10,7 @@ use ipnetwork::IpNetwork;
 
 use crate::cluster::tables::Tables;
 use crate::labels::egress_source::{EgressSource, SourceNetwork, option_for};
-use crate::labels::{BadLabel, EGRESS_PREFIX, EGRESS_SOURCE, ServiceLabels, with_prefix};
+use crate::labels::{BadLabel, EGRESS_SOURCE, ServiceLabels};
 use crate::network::predefined::PredefinedNetwork;
 use crate::node::Node;
 use crate::service::ServiceSpec;
@@ -86,10 +86,6 @@ impl Tables {
 /// # Errors
 /// `BadLabel` for the first fault.
 pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
-    if let Some((label, _)) = with_prefix(&spec.task.container.labels, EGRESS_PREFIX).next() {
-        let reason = "no effect on a container: use --label, or `deploy: labels:` in a stack";
-        return Err(BadLabel::new(label, reason));
-    }
     if spec.options().egress_source.is_some() && spec.task.has_foreign_interfaces() {
         let reason = "not available on the host network, macvlan or another network of a node";
         return Err(BadLabel::new(EGRESS_SOURCE, reason));

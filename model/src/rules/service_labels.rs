@@ -2,30 +2,57 @@
 
 use super::{egress_source, fixed_address};
 use crate::clock::Timestamp;
+use crate::labels::schedule::Schedule;
 use crate::labels::{
-    ADDRESS, API, BANDWIDTH_RECEIVE, BANDWIDTH_SEND, BadLabel, EGRESS_SOURCE, FLOATING,
-    FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, SCHEDULE, ServiceLabels, VIP_PREFER,
+    ADDRESS, ALLOW, API, BANDWIDTH_RECEIVE, BANDWIDTH_SEND, BadLabel, EGRESS_SOURCE, FLOATING,
+    FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, Place, SCHEDULE, ServiceLabels, VIP_PREFER,
     with_prefix,
 };
 use crate::network::endpoint::EndpointMode::Dnsrr;
 use crate::network::port_addresses;
 use crate::network::predefined::PredefinedNetwork;
+use crate::policy::labels::check_callers;
 use crate::service::ServiceMode::Replicated;
 use crate::service::ServiceSpec;
 use crate::task::Task;
-use crate::task::container::Mount;
+use crate::task::container::{Mount, MountKind};
 
-/// Checks the labels of a service, without the rest of the cluster.
+/// Checks the names and values of the labels that a spec adds or changes; `stored` is the spec that it replaces.
+///
+/// # Errors
+/// `BadLabel` for the first fault.
+pub fn check_changes(spec: &ServiceSpec, stored: Option<&ServiceSpec>) -> Result<(), BadLabel> {
+    let before = stored.map(by_place).unwrap_or_default();
+    let places = [Place::Service, Place::Container, Place::Volume];
+    for ((place, labels), known) in places.into_iter().zip(by_place(spec)).zip(before) {
+        place.check_changes(&labels, &known)?;
+    }
+    check_callers(ALLOW.name, &spec.options().allow, stored.map(|old| &old.options().allow))
+}
+
+/// Returns the labels of the service, of its container and of its volumes.
+fn by_place(spec: &ServiceSpec) -> [Labels; 3] {
+    let mut of_volumes = Labels::new();
+    for mount in &spec.task.container.mounts {
+        if let MountKind::Volume { labels, .. } = &mount.kind {
+            of_volumes.extend(labels.clone());
+        }
+    }
+    [Labels::clone(&spec.labels), spec.task.container.labels.clone(), of_volumes]
+}
+
+/// Checks that the options of a service fit the rest of its spec.
 ///
 /// # Errors
 /// `BadLabel` for the first fault.
 pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
-    spec.labels.check(PREFIX)?;
     egress_source::check(spec)?;
     let options = spec.options();
     Err(if options.schedule.is_some() && !spec.mode.is_job() {
         BadLabel::new(SCHEDULE, "only for the modes replicated-job and global-job")
-    } else if options.schedule.is_some() && options.next_run(Timestamp::UNSET).is_none() {
+    } else if options.schedule.as_ref().is_some_and(|schedule| *schedule != Schedule::Never)
+        && options.next_run(Timestamp::UNSET).is_none()
+    {
         BadLabel::new(SCHEDULE, "this date does not exist")
     } else if let Some(name) = fixed_address::keeping(&spec.labels).next()
         && !matches!(spec.mode, Replicated { .. })
@@ -39,7 +66,7 @@ pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
         fixed_address::fault(name, why)
     } else if options.vip_prefer.is_some() && spec.endpoint.mode == Dnsrr {
         BadLabel::new(VIP_PREFER, "a service in endpoint mode dnsrr has no VIP")
-    } else if options.floating_constraints.is_some() && options.floating.is_none() {
+    } else if options.floating_constraints.is_some() && !spec.labels.contains_key(FLOATING.name) {
         BadLabel::new(FLOATING_CONSTRAINTS, format!("needs the label {FLOATING}"))
     } else if options.floating.is_some() && spec.endpoint.ports.is_empty() {
         BadLabel::new(FLOATING, "the service publishes no port")

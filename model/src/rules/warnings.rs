@@ -4,7 +4,7 @@
 use ipnetwork::Ipv4Network;
 
 use crate::cluster::tables::Tables;
-use crate::labels::{ADDRESS, PREFIX, PUBLISH_PREFIX, ServiceOptions, with_prefix};
+use crate::labels::{PREFIX, Place};
 use crate::network::Network;
 use crate::network::endpoint::PublishMode;
 use crate::network::predefined::PredefinedNetwork;
@@ -79,17 +79,9 @@ fn ports(spec: &ServiceSpec) -> Option<String> {
     discarded.then(|| "Published ports are discarded when using host network mode".to_owned())
 }
 
-/// Warns of labels without effect: with a typing error, or on the container instead of the service.
+/// Warns of stored labels without effect: with a typing error, or on the container instead of the service.
 fn idle_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
-    let is_known = |label: &&str| {
-        ServiceOptions::LABELS.contains(label)
-            || [ADDRESS.name, PUBLISH_PREFIX].iter().any(|it| label.starts_with(it))
-    };
-    let names = |labels| with_prefix(labels, PREFIX).map(|(name, _)| name.as_str());
-    let misplaced = names(&spec.task.container.labels).filter(is_known);
-    let unknown = names(&spec.labels).filter(move |label| !is_known(label));
-    let place = "use --label, or `deploy: labels:` in a stack";
-    let unknown = unknown.map(|label| format!("label {label} is unknown and has no effect"));
-    unknown
-        .chain(misplaced.map(move |it| format!("label {it} has no effect on a container: {place}")))
+    let unknown = Place::Service.wrong_names(&spec.labels, PREFIX);
+    let misplaced = Place::Container.wrong_names(&spec.task.container.labels, PREFIX);
+    unknown.into_iter().chain(misplaced).map(|fault| fault.to_string())
 }

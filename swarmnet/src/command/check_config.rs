@@ -1,6 +1,6 @@
 //! `swarmnet check-config`.
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 
 use crate::check_config::{self, CheckMark, CheckResult};
 use crate::cli::output::stdout;
@@ -9,6 +9,9 @@ use crate::config::Config;
 
 pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {
     let config = Config::load(&DaemonArgs { config: args.config, ..DaemonArgs::default() })?;
+    if let Some(refusal) = &config.short_prefix {
+        bail!("{refusal}");
+    }
     let runtime = super::api::runtime()?;
     let mut results = runtime.block_on(check_config::run(&config, args.before_install));
     if args.before_install && !args.firewall_chosen {

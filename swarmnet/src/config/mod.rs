@@ -17,7 +17,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::inputs::node_rules::{BadPort, NodeRules};
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_engine_api::RemoteContainers;
-use swarmnet_model::labels::value::prefixes;
+use swarmnet_model::labels::value::{check_prefix_lengths, prefixes};
 use swarmnet_model::spelling;
 use toml::Spanned;
 
@@ -105,6 +105,9 @@ pub(crate) struct Config {
     /// `None` to serve the web UI only on the API socket.
     pub(crate) ui_addr: Option<SocketAddr>,
     pub(crate) retired_options: Vec<RetiredOption>,
+    /// Refusal of a very short prefix in `allowed-clients`. The daemon starts nevertheless, because packages are
+    /// upgraded unattended.
+    pub(crate) short_prefix: Option<String>,
 }
 
 /// Reason why the options are invalid.
@@ -222,6 +225,9 @@ impl Config {
             metrics_addr: address("metrics-addr", args.metrics_addr.as_ref(), file)?,
             ui_addr: address("ui-addr", args.ui_addr.as_ref(), file)?,
             retired_options: file.retired.clone(),
+            short_prefix: list(&args.allowed_clients, "allowed-clients", file)
+                .and_then(|text| check_prefix_lengths(&text).err())
+                .map(|reason| ConfigError::Clients(reason).to_string()),
         })
     }
 }
@@ -232,14 +238,18 @@ fn given(flag: Option<&String>, key: &str, file: &FileOptions) -> Option<String>
     values.map(|value| spelling::bare(&value).to_owned()).find(|value| !value.is_empty())
 }
 
-fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, ConfigError> {
-    // An empty list counts as given here, because it may override the file.
-    let list = |flags: &[String], key| match flags {
+/// Returns a list from the flags or the file. An empty list counts as given, because it may override the file.
+fn list(flags: &[String], key: &str, file: &FileOptions) -> Option<String> {
+    match flags {
         [] => file.get(key),
         flags => Some(flags.join(",")),
-    };
-    let closed = list(&args.closed_ports, "closed-ports").unwrap_or_default();
-    let allowed = list(&args.allowed_clients, "allowed-clients").map(|text| spelling::list(&text));
+    }
+}
+
+fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, ConfigError> {
+    let closed = list(&args.closed_ports, "closed-ports", file).unwrap_or_default();
+    let allowed =
+        list(&args.allowed_clients, "allowed-clients", file).map(|text| spelling::list(&text));
     let allowed = allowed.filter(|text| text != "all");
     let prefixes = allowed.map(|text| prefixes(&text).map_err(ConfigError::Clients)).transpose()?;
     let encapsulation = choice("encapsulation", args.encapsulation, file, Encapsulation::Auto)?;
@@ -606,6 +616,14 @@ mod tests {
         assert_eq!(Config::merge(&empty, &file("log = \"warn\"").unwrap()).unwrap().log, "warn");
         let all = Config::merge(&empty, &file("allowed-clients = \"all\"").unwrap()).unwrap();
         assert_eq!(all.node_rules.allow, []);
+    }
+
+    #[test]
+    fn a_short_prefix_is_reported_and_stops_no_daemon() {
+        let file = file("allowed-clients = \"198.51.100.0/2\"").unwrap();
+        let config = Config::merge(&DaemonArgs::default(), &file).unwrap();
+        assert_eq!(config.node_rules.allow, prefixes("192.0.0.0/2").unwrap());
+        assert!(config.short_prefix.unwrap().starts_with("allowed-clients: 198.51.100.0/2 means"));
     }
 
     #[test]

@@ -90,12 +90,22 @@ async fn findings(
             "try again",
         )]
     });
+    let short_prefix = config.short_prefix.clone().map(|refusal| {
+        Finding::warning(
+            FindingCode::IneffectiveSetting,
+            &host,
+            refusal,
+            "the published ports admit all these clients",
+            "correct the option, and restart swarmnet",
+        )
+    });
     setup
         .iter()
         .flat_map(|it| it.findings(&host))
         .chain(writers.unwrap_or_default())
         .chain(closed)
         .chain(config.retired_options.iter().map(|option| option.finding(&host)))
+        .chain(short_prefix)
         .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_finding(it, &host)))
         .chain(firewall)
         .chain(tables)

@@ -32,9 +32,11 @@ pub(crate) fn give_devices_and_privileges(lab: &Lab) {
     lab.ok("node02", &["umount", "--lazy", "/dev/shm"]);
     wait_for("no task without its device", || nodes(lab, "every").is_empty());
 
-    let typed =
-        lab.sh("master", "docker service create -d --label swarmnet.gpu=all --replicas 0 nginx");
-    assert_contains(&typed.stderr, "label swarmnet.gpu is unknown and has no effect");
+    let typed = lab.refused("master", "service create --label swarmnet.gpu=all nginx");
+    assert_contains(
+        &typed,
+        "label swarmnet.gpu: unknown on a service; did you mean swarmnet.gpus?",
+    );
     let wrong = lab.refused("master", "service create --label swarmnet.shm-size=much nginx");
     assert_contains(&wrong, "label swarmnet.shm-size: \"much\" is not a size");
 }

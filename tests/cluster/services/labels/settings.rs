@@ -31,13 +31,14 @@ pub(crate) fn are_read_and_set(lab: &Lab) {
 }
 
 pub(crate) fn the_status_repeats_warnings(lab: &Lab) {
-    let container = json!({"Image": "whoami", "Colour": 1, "Labels": {"swarmnet.publish.allow": "192.0.2.0/24"}});
-    let spec = json!({"Name": "admin", "Mode": {"Replicated": {"Replicas": 0}}, "TaskTemplate": {"ContainerSpec": container}});
+    let container = json!({"Image": "whoami", "Colour": 1});
+    let labels = json!({"swarmnet.vip.prefer": "node.labels.aisle"});
+    let spec = json!({"Name": "admin", "Labels": labels, "Mode": {"Replicated": {"Replicas": 0}}, "TaskTemplate": {"ContainerSpec": container}});
     assert_eq!(lab.post("/services/create", &spec.to_string()).0, 201);
     lab.docker("network create --driver overlay --subnet 10.20.20.0/24 --ipam-opt a=b wide");
     let status = swarmnet(lab, "master", "status").stdout;
     for line in [
-        "service admin: label swarmnet.publish.allow has no effect on a container",
+        "service admin: label swarmnet.vip.prefer has no effect: no node has the label",
         "service admin: TaskTemplate.ContainerSpec.Colour is stored but has no effect",
         "network wide: subnet 10.20.20.0/24 hides",
         "network wide: IPAM.Options.a is stored but has no effect",
