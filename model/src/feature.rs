@@ -45,6 +45,8 @@ pub enum Feature {
     KeptAnonymousVolumes,
     /// The nodes probe a lost node, and the leader stores the result without a new time for the node.
     LostNodeProbes,
+    /// The values `*` of a policy and `none` of a deny list. For an older leader they are invalid, and allow nothing.
+    LiftedRestrictions,
 }
 
 /// Row of the table of features.
@@ -58,7 +60,12 @@ pub(crate) struct FeatureRow {
 }
 
 impl Feature {
-    const ALL: &[Self] = &[Self::RecordMigration, Self::KeptAnonymousVolumes, Self::LostNodeProbes];
+    const ALL: &[Self] = &[
+        Self::RecordMigration,
+        Self::KeptAnonymousVolumes,
+        Self::LostNodeProbes,
+        Self::LiftedRestrictions,
+    ];
 
     pub(crate) fn row(self) -> FeatureRow {
         match self {
@@ -71,6 +78,11 @@ impl Feature {
             Self::LostNodeProbes => {
                 FeatureRow { title: "probes of lost nodes", level: Level(41), release: "0.6" }
             }
+            Self::LiftedRestrictions => FeatureRow {
+                title: "lifted policies and deny lists",
+                level: Level(42),
+                release: "0.6",
+            },
         }
     }
 }

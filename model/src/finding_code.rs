@@ -437,8 +437,8 @@ codes! {
             message: "port 8120/tcp opens the protected service db to everybody",
             cause: "a policy does not cover published ports",
             fix: "`swarmnet.publish.allow`; `0.0.0.0/0,::/0` to allow everyone";
-        ProtectionRemoved = "protection-removed", "an update has removed a policy, a list of clients, a floating address or a source address",
-            message: "the last update or rollback of service db has removed …",
+        ProtectionRemoved = "protection-removed", "an automatic rollback has loosened a policy or a list of clients, or an update has removed an address",
+            message: "the last update or rollback of service db has removed or loosened …",
             fix: "add the label again; any later update clears the message";
     }
     "Floating addresses" {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use swarmnet_model::labels::egress_source::{HOST_IPV4_OPTION, HOST_IPV6_OPTION};
-use swarmnet_model::rules::{service_labels, warnings};
+use swarmnet_model::rules::warnings;
 use swarmnet_model::{NetworkId, PredefinedNetwork};
 
 use super::*;
@@ -19,7 +19,7 @@ fn spec(words: &str) -> ServiceSpec {
 
 /// Returns the refusal of a new service; empty if it is accepted.
 fn refusal(tables: &Tables, spec: &ServiceSpec) -> String {
-    let checked = service_labels::check_changes(spec, None)
+    let checked = labels::check_changes(spec, None)
         .map_err(CallError::from)
         .and_then(|()| check_spec(spec))
         .and_then(|()| labels::check(tables, spec, None));

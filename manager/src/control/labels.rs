@@ -1,17 +1,44 @@
-//! Pure: checks the labels `swarmnet.*` of a service against the rest of the cluster.
+//! Pure: checks the labels `swarmnet.*` of a service, by themselves and against the rest of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use swarmnet_model::labels::after::Dependency;
-use swarmnet_model::labels::{AFTER, BadLabel, DEVICES, PREFIX, with_prefix};
+use swarmnet_model::labels::{AFTER, ALLOW, BadLabel, DEVICES, Labels, PREFIX, Place, with_prefix};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, ZONE_LABELS_MAX};
+use swarmnet_model::policy::labels::check_callers;
 use swarmnet_model::rules::fixed_address;
+use swarmnet_model::task::container::MountKind;
 use swarmnet_model::{
-    Attachment, CallError, EndpointMode, Network, Service, ServiceId, ServiceSpec, Tables, Task,
+    Attachment, CallError, EndpointMode, Feature, Network, Service, ServiceId, ServiceSpec, Tables,
+    Task,
 };
 
 use crate::allocator::ipam::AddressPool;
+
+/// Checks the names and values of the labels that a spec adds or changes; `stored` is the spec that it replaces.
+pub(super) fn check_changes(
+    spec: &ServiceSpec,
+    stored: Option<&ServiceSpec>,
+) -> Result<(), BadLabel> {
+    let before = stored.map(by_place).unwrap_or_default();
+    let places = [Place::Service, Place::Container, Place::Volume];
+    for ((place, labels), known) in places.into_iter().zip(by_place(spec)).zip(before) {
+        place.check_changes(&labels, &known)?;
+    }
+    check_callers(ALLOW.name, &spec.options().allow, stored.map(|old| &old.options().allow))
+}
+
+/// Returns the labels of the service, of its container and of its volumes.
+fn by_place(spec: &ServiceSpec) -> [Labels; 3] {
+    let mut of_volumes = Labels::new();
+    for mount in &spec.task.container.mounts {
+        if let MountKind::Volume { labels, .. } = &mount.kind {
+            of_volumes.extend(labels.clone());
+        }
+    }
+    [Labels::clone(&spec.labels), spec.task.container.labels.clone(), of_volumes]
+}
 
 /// Checks a spec; `own` is the service that gets the spec.
 pub(super) fn check(
@@ -21,6 +48,10 @@ pub(super) fn check(
 ) -> Result<(), CallError> {
     if with_prefix(&spec.labels, PREFIX).next().is_none() {
         return Ok(());
+    }
+    let denies_nobody = spec.options().publish_deny.as_ref().is_some_and(Vec::is_empty);
+    if denies_nobody || !spec.labels.lifted_policies().is_empty() {
+        tables.require(Feature::LiftedRestrictions)?;
     }
     let services = tables.services.values().map(AsRef::as_ref);
     let others: Vec<_> = services.filter(|it| !it.pending_delete && Some(&it.id) != own).collect();
@@ -161,7 +192,6 @@ fn holder(
 #[cfg(test)]
 mod tests {
     use swarmnet_model::policy::protection::losses;
-    use swarmnet_model::rules::service_labels;
     use swarmnet_model::{DesiredState, TaskState};
 
     use super::*;
@@ -180,7 +210,7 @@ mod tests {
     fn refusal(given: &str, words: &str) -> String {
         let mut spec = service("s_new", &words.split(' ').collect::<Vec<_>>()).spec;
         spec.labels.insert("com.docker.stack.namespace".to_owned(), "s".to_owned());
-        let checked = service_labels::check_changes(&spec, None)
+        let checked = check_changes(&spec, None)
             .map_err(CallError::from)
             .and_then(|()| check_spec(&spec))
             .and_then(|()| check(&World::given(given).tables, &spec, None));
@@ -277,12 +307,14 @@ mod tests {
 
     #[test]
     fn the_loss_of_a_private_port_is_reported() {
-        let words = ["publish=80:80", "swarmnet.publish.address.80=::1"];
-        assert_eq!(refusal("node n1", &words.join(" ")), "");
-        let private = service("web", &words).spec;
-        let public = service("web", &words[..1]).spec;
-        let lost = losses(&private, &public, &Tables::default());
-        assert_eq!(lost, ["the address restriction of a port"]);
+        for label in ["swarmnet.publish.address.80=::1", "swarmnet.publish.address=::1"] {
+            let words = ["publish=80:80", label];
+            assert_eq!(refusal("node n1", &words.join(" ")), "");
+            let private = service("web", &words).spec;
+            let public = service("web", &words[..1]).spec;
+            let lost = losses(&private, &public, &Tables::default());
+            assert_eq!(lost, ["the address restriction of a port"]);
+        }
     }
 
     /// Runs the planners and an obedient agent for long enough to complete an update.

@@ -96,10 +96,10 @@ mod tests {
 
     use swarmnet_model::diagnostics::flows::{Flow, FlowId, FlowSum, NodeFlows, Verdict};
     use swarmnet_model::policy::suggest::Stack;
-    use swarmnet_model::rules::service_labels;
     use swarmnet_model::service::STACK_LABEL;
 
     use super::*;
+    use crate::control::labels::check_changes;
     use crate::world::{World, service};
 
     fn create(
@@ -113,7 +113,7 @@ mod tests {
             .container
             .labels
             .extend(container_label.map(|it| (it.to_owned(), "a".to_owned())));
-        service_labels::check_changes(&new.spec, None).map_err(|error| error.to_string())?;
+        check_changes(&new.spec, None).map_err(|error| error.to_string())?;
         let admitted = admit(tables, CallDecision::done(Change::CreateService(Box::new(new))));
         admitted.map(|it| it.changes.len()).map_err(|error| error.message)
     }

@@ -1,8 +1,9 @@
 //! Pure: service calls: create, update, roll back, remove.
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
+use swarmnet_model::policy::restrictions;
+use swarmnet_model::rules::scale_up;
 use swarmnet_model::rules::service_versions::{self, NextVersion, has_newest_data};
-use swarmnet_model::rules::{scale_up, service_labels};
 use swarmnet_model::{
     CallError, Code, IdSource, PublishMode, RegistryAccess, RegistryAuth, RegistryLogin,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
@@ -25,7 +26,7 @@ pub(super) fn create(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<CallDecision, CallError> {
-    service_labels::check_changes(spec, None)?;
+    labels::check_changes(spec, None)?;
     check_spec(spec)?;
     check_name(tables, &spec.name)?;
     check_surroundings(tables, spec, None)?;
@@ -63,9 +64,10 @@ pub(super) fn update(
         let message = "service mode change is not allowed";
         return Err(CallError::manager(Code::Unimplemented, message));
     }
-    service_labels::check_changes(spec, Some(&present.spec))?;
+    labels::check_changes(spec, Some(&present.spec))?;
     check_spec(spec)?;
     check_surroundings(tables, spec, Some(id))?;
+    restrictions::check_update(&present.spec, spec, tables)?;
     scale_up::check(tables, present, spec)?;
     let mut service = present.clone();
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
@@ -101,6 +103,7 @@ pub(crate) fn roll_back(
     service_versions::replace(tables, &mut service, NextVersion::Previous, now);
     check_spec(&service.spec)?;
     check_surroundings(tables, &service.spec, Some(id))?;
+    restrictions::check_rollback(&present.spec, &service.spec, tables)?;
     renew_job(&mut service, &present.spec, false, now);
     service.served.rolled_back_iteration = service.job.map(|job| job.iteration);
     // A job runs again from the start, which is no update of running tasks.

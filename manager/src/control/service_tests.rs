@@ -137,6 +137,39 @@ fn an_update_keeps_the_spec_before_and_resets_the_status() {
 }
 
 #[test]
+fn stored_labels_block_no_update_and_no_rollback() {
+    let stored = [
+        ("swarmnet.gpu", "all"),
+        ("swarmnet.rebalance", "yes"),
+        ("swarmnet.policy.alow", "api"),
+        ("swarmnet.publish.deny", "198.51.100.0/2"),
+    ];
+    let stored = stored.map(|(name, text)| (name.to_owned(), text.to_owned()));
+    let mut world = World::given(GIVEN);
+    world.edit("web", |service| {
+        service.previous_spec = Some(service.spec.clone());
+        service.spec.labels.extend(stored.clone());
+        service.spec.task.container.labels.extend(stored.clone());
+    });
+    let id = ServiceId::from_text("web");
+    let decide = |world: &World, spec| {
+        let version = world.tables.services[&id].version;
+        let registry_auth = RegistryAuth::OfSpec;
+        let call =
+            swarmnet_model::Call::UpdateService { id: id.clone(), version, spec, registry_auth };
+        crate::control::changes_of(&world.tables, &call, START, &mut || 1).map(drop)
+    };
+    let mut next = world.tables.services[&id].spec.clone();
+    next.task.force_update += 1;
+    assert_eq!(decide(&world, Some(Box::new(next))), Ok(()));
+
+    world.edit("web", |service| {
+        service.spec = service.previous_spec.replace(service.spec.clone()).unwrap()
+    });
+    assert_eq!(decide(&world, None), Ok(()));
+}
+
+#[test]
 fn an_update_to_the_same_spec_keeps_the_one_to_go_back_to() {
     let mut world = World::given(GIVEN);
     world.edit("web", |service| service.previous_spec = Some(spec("before")));

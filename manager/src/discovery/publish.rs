@@ -1,7 +1,8 @@
 //! Pure: the access rules that nodes get for the ports of a service.
 //!
 //! An update removes a port together with its label, but nodes serve the port until the allocator has released it
-//! or, in host mode, until the old task stops. It keeps its addresses for that time.
+//! or, in host mode, until the old task stops. It keeps its addresses for that time, and the last port its lists
+//! of clients.
 
 use swarmnet_model::labels::ServiceLabels;
 use swarmnet_model::network::port_addresses;
@@ -34,6 +35,11 @@ pub(super) fn rules(tables: &Tables, service: &Service) -> PublishRules {
     // A label may be newer than the tasks.
     if let Some(previous) = &service.previous_spec {
         keep_removed(&previous.labels, &previous.endpoint.ports);
+        if present.is_empty() && !previous.endpoint.ports.is_empty() {
+            let before = PublishRules::of(previous.options());
+            rules.allow = before.allow;
+            rules.deny = before.deny;
+        }
     }
     rules
 }
@@ -58,5 +64,14 @@ mod tests {
         updated.previous_spec = Some(updated.spec.clone());
         updated.spec = service("web", &[]).spec;
         assert!(is_private(&Tables::default(), &updated));
+    }
+
+    #[test]
+    fn the_last_port_keeps_its_allow_list_while_it_is_removed() {
+        let before = service("web", &["publish=80:80@host", "swarmnet.publish.allow=::1"]);
+        let mut updated = service("web", &[]);
+        updated.previous_spec = Some(before.spec.clone());
+        let tables = World::given("").tables;
+        assert_eq!(rules(&tables, &updated), rules(&tables, &before));
     }
 }

@@ -141,7 +141,9 @@ fn denial(flow: &Flow, caller: &ServiceSpec, callee: Option<&ServiceSpec>) -> Fi
         "a network policy denies the calls of service {} to {destination}{port}",
         caller.name
     );
-    let to_allow = if owner.labels.contains_key(label) {
+    let has_list =
+        owner.labels.contains_key(label) && !owner.labels.lifted_policies().contains(&label);
+    let to_allow = if has_list {
         format!("add {peer}{port} to the label {label} of service {}", owner.name)
     } else {
         "see which network isolates them: swarmnet policy ls".to_owned()

@@ -10,7 +10,7 @@ use swarmnet_model::labels::{
 };
 use swarmnet_model::name::short_list;
 use swarmnet_model::policy::labels;
-use swarmnet_model::policy::protection::losses;
+use swarmnet_model::policy::restrictions::side_effects;
 use swarmnet_model::policy::rules::full_names;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{NetworkId, Service, Tables};
@@ -78,12 +78,14 @@ fn members(tables: &Tables) -> Members<'_> {
     members
 }
 
-/// Returns a finding if the last update or rollback has removed a policy or a floating address.
+/// Returns a finding if the last update or rollback has loosened a restriction or removed an address.
 fn removed(tables: &Tables, service: &Service) -> Option<Finding> {
-    let (name, lost) =
-        (&service.spec.name, losses(service.previous_spec.as_ref()?, &service.spec, tables));
-    let what =
-        format!("the last update or rollback of service {name} has removed {}", short_list(&lost));
+    let name = &service.spec.name;
+    let lost = side_effects(service, tables);
+    let what = format!(
+        "the last update or rollback of service {name} has removed or loosened {}",
+        short_list(&lost)
+    );
     let remedy = format!(
         "add the label again. If the removal was intended, any other change clears this message: docker service update --detach --label-add reviewed={} {name}",
         service.spec_version.0

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use swarmnet_model::diagnostics::closed_ports;
 use swarmnet_model::diagnostics::health::{Acknowledged, Finding};
 use swarmnet_model::diagnostics::remedies::ignore_command;
+use swarmnet_model::policy::restrictions::check_rollback;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{
@@ -166,7 +167,11 @@ fn stuck(evidence: &Evidence<'_>, service: &Service, update: &UpdateStatus) -> O
     } else {
         "tasks of the previous version keep running"
     };
-    let remedy = if update.state == UpdateState::RollbackPaused {
+    let refuses_rollback = service
+        .previous_spec
+        .as_ref()
+        .is_some_and(|previous| check_rollback(&service.spec, previous, tables).is_err());
+    let remedy = if update.state == UpdateState::RollbackPaused || refuses_rollback {
         format!(
             "deploy a version that works, or fix the cause and run: docker service update --force {name}"
         )

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use swarmnet_model::name::short_list;
-use swarmnet_model::policy::protection::losses;
+use swarmnet_model::policy::restrictions::side_effects;
 use swarmnet_model::rules::service_versions;
 use swarmnet_model::service::served::Served;
 use swarmnet_model::service::stack_of;
@@ -190,16 +190,17 @@ impl<'a> ServicePass<'a> {
         let Some(mut back) = service_versions::rolled_back(self.tables, service, self.now) else {
             return;
         };
-        // Docker forgets the failed spec. It stays if `swarmnet status` has to name what the rollback removes.
-        if losses(&service.spec, &back.spec, self.tables).is_empty() {
-            back.previous_spec = None;
-        }
         back.update_status = Some(UpdateStatus {
             state: UpdateState::RollbackStarted,
             started_at: self.tables.logical_time(self.now),
             completed_at: None,
             message,
         });
+        // Docker forgets the failed spec. It stays if `swarmnet status` has to name what the rollback removes, which
+        // depends on the status above.
+        if side_effects(&back, self.tables).is_empty() {
+            back.previous_spec = None;
+        }
         let expected = service.spec_version;
         self.plan.changes.push(Change::UpdateService { service: Box::new(back), expected });
     }

@@ -10,7 +10,7 @@ use super::container::Gpus;
 use super::label::Labels;
 use super::parsed::{LabelReport, Options, ParsedLabels};
 use super::place::Place;
-use super::policy::{Isolation, Mode};
+use super::policy::{Isolation, Mode, is_any};
 use super::port_addresses;
 use super::schedule::Schedule;
 use super::table::*;
@@ -33,8 +33,10 @@ impl Options for ServiceOptions {
         }
         report.faults.extend(port_addresses::malformed(&it.port_addresses));
         let has = |name| labels.contains_key(name);
-        it.allow = has(ALLOW.name).then(|| it.allow.unwrap_or_default());
-        it.egress = has(EGRESS.name).then(|| it.egress.unwrap_or_default());
+        it.allow =
+            has(ALLOW.name).then(|| it.allow.unwrap_or_default()).filter(|list| !is_any(list));
+        it.egress =
+            has(EGRESS.name).then(|| it.egress.unwrap_or_default()).filter(|list| !is_any(list));
         it.mode = has(MODE.name).then(|| it.mode.unwrap_or(Mode::Enforce));
         it.egress_mode = has(EGRESS_MODE.name).then(|| it.egress_mode.unwrap_or(Mode::Enforce));
         if has(EGRESS_SOURCE.name) {
@@ -71,6 +73,17 @@ impl Options for SwarmOptions {
 impl Options for FileOptions {
     fn read(labels: &Labels, report: &mut LabelReport) -> Self {
         Self::read_valid(labels, report)
+    }
+}
+
+impl ServiceLabels {
+    /// Returns the names of the policy labels whose value restricts nothing. The options do not have these.
+    pub fn lifted_policies(&self) -> Vec<&'static str> {
+        let options = self.options();
+        let lists = [(ALLOW.name, &options.allow), (EGRESS.name, &options.egress)];
+        let lifted =
+            lists.into_iter().filter(|(name, list)| list.is_none() && self.contains_key(*name));
+        lifted.map(|(name, _)| name).collect()
     }
 }
 

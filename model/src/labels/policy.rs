@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
 
-use super::value::{entries, expect, one_of, prefix};
+use super::value::{entries, expect, is_within, one_of, prefix};
 use crate::limits::{POLICY_ENTRIES_MAX, POLICY_RANGES_MAX};
 use crate::protocol::{PortRange, Protocol};
 use crate::spelling;
@@ -14,6 +14,9 @@ pub const CONTAINER: &str = "container/";
 pub const STACK: &str = "stack/";
 /// Prefix of a service's full name, which is not looked up in a stack.
 pub const SERVICE: &str = "service/";
+/// Value of a service's list of callers or destinations that means the same as no label.
+pub(crate) const ANY: &str = "*";
+pub(crate) const AUDIT: &str = "audit";
 const ICMP: u8 = 1;
 const NAME_BYTES_MAX: usize = 255;
 
@@ -25,7 +28,7 @@ pub enum Mode {
 
 impl Mode {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        one_of(text, [("audit", Self::Audit), ("enforce", Self::Enforce)])
+        one_of(text, [(AUDIT, Self::Audit), ("enforce", Self::Enforce)])
     }
 }
 
@@ -98,6 +101,19 @@ impl Entry {
         Self { text: text.into(), peer, ports }
     }
 
+    /// True if this entry allows all that another one allows, whatever their names stand for.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        let has_peer = if let (Peer::Prefix(wide), Peer::Prefix(narrow)) = (&self.peer, &other.peer)
+        {
+            is_within(*narrow, *wide)
+        } else {
+            self.peer == Peer::Anybody || self.peer == other.peer
+        };
+        let Ports { protocol, first, last } = self.ports;
+        let has_range = first <= other.ports.first && other.ports.last <= last;
+        has_peer && (protocol == 0 || protocol == other.ports.protocol && has_range)
+    }
+
     /// Reads further ports of the same peer, as in `api:80,443`.
     fn continued(&self, ports: &str) -> Option<Self> {
         let (peer, _) = self.text.rsplit_once(':').filter(|_| self.ports != Ports::default())?;
@@ -139,6 +155,22 @@ impl Entry {
         let peer = if before == "*" { Peer::Anybody } else { peer(before)? };
         Some(Self::new(text, peer, Ports::parse(ports)?))
     }
+}
+
+/// Reads [`ANY`], or else a list.
+pub(super) fn any_or(
+    text: &str,
+    parse: fn(&str) -> Result<Vec<Entry>, String>,
+) -> Result<Vec<Entry>, String> {
+    if text == ANY {
+        Ok(vec![Entry::new(ANY, Peer::Anybody, Ports::default())])
+    } else {
+        parse(text)
+    }
+}
+
+pub(super) fn is_any(list: &[Entry]) -> bool {
+    matches!(list, [entry] if entry.text == ANY)
 }
 
 pub(super) fn callers(text: &str) -> Result<Vec<Entry>, String> {

@@ -83,9 +83,9 @@ labels! {
         ["true", "rejects changes to the data", "concepts/services.md#secrets-and-configs"];
     DIRECT_ROUTING: bool = "swarmnet.network.direct-routing", value::switch, keyword,
         ["true", "nodes on one Ethernet segment exchange traffic without VXLAN", "concepts/direct-routing.md#direct-routing"];
-    ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell,
+    ALLOW: Vec<Entry> = "swarmnet.policy.allow", |text| policy::any_or(text, policy::callers), policy::respell,
         ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "concepts/policy.md#labels"];
-    EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)),
+    EGRESS: Vec<Entry> = "swarmnet.policy.egress", |text| policy::any_or(text, policy::destinations), |text| list(&keyword(text)),
         ["10.1.0.0/16:5432,api.example.com:443", "external destinations that tasks may reach", "concepts/policy.md#labels"];
     ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword,
         ["stacks", "isolates each stack or each service", "concepts/policy.md#labels"];
@@ -103,7 +103,7 @@ labels! {
         ["127.0.0.1", "the same, for one published port", "concepts/ports.md#addresses-for-one-port"];
     PUBLISH_ALLOW: Vec<IpNetwork> = "swarmnet.publish.allow", value::prefixes, list,
         ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "concepts/ports.md#who-may-reach-a-published-port"];
-    PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list,
+    PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes_or_none, |text| list(&keyword(text)),
         ["192.0.2.0/24", "clients blocked from published ports", "concepts/bans.md#a-fixed-list-on-all-nodes"];
     FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
         ["10.20.20.200", "addresses for published ports that fail over between nodes", "concepts/floating.md#floating-addresses"];

@@ -18,6 +18,10 @@ use crate::{moment, spelling};
 pub(crate) const NOBODY: IpNetwork =
     IpNetwork::V4(Ipv4Network::new_checked(Ipv4Addr::UNSPECIFIED, 32).unwrap());
 
+/// Value of an allow list that restricts nothing.
+pub(crate) const EVERYBODY: &str = "0.0.0.0/0,::/0";
+/// Value of a deny list that restricts nothing.
+pub(crate) const NONE: &str = "none";
 /// Shortest prefixes in which host bits are taken for the address of a host in that network.
 const IPV4_HOST_PREFIX_MIN: u8 = 8;
 const IPV6_HOST_PREFIX_MIN: u8 = 16;
@@ -140,6 +144,20 @@ pub fn prefixes(text: &str) -> Result<Vec<IpNetwork>, String> {
         return Err(format!("at most {PREFIXES_PER_RULE_MAX} addresses and prefixes"));
     }
     entries(text).map(prefix).collect()
+}
+
+pub(super) fn prefixes_or_none(text: &str) -> Result<Vec<IpNetwork>, String> {
+    if text == NONE { Ok(Vec::new()) } else { prefixes(text) }
+}
+
+/// True for a list that has both prefixes of [`EVERYBODY`].
+pub(crate) fn is_everybody(list: &[IpNetwork]) -> bool {
+    let mut whole = list.iter().filter(|prefix| prefix.prefix() == 0);
+    whole.clone().any(IpNetwork::is_ipv4) && whole.any(IpNetwork::is_ipv6)
+}
+
+pub(crate) fn is_within(narrow: IpNetwork, wide: IpNetwork) -> bool {
+    wide.prefix() <= narrow.prefix() && wide.contains(narrow.ip())
 }
 
 /// Reads an address or a prefix; `10.1.2.3/8` means `10.0.0.0/8`.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::port_addresses;
 use crate::labels::ServiceOptions;
 use crate::labels::port_addresses::AddressesByPort;
-use crate::labels::value::NOBODY;
+use crate::labels::value::{NOBODY, is_everybody};
 use crate::locality::Locality;
 use crate::network::endpoint::PortSpec;
 
@@ -31,8 +31,10 @@ pub struct PublishRules {
 
 impl PublishRules {
     pub fn of(options: &ServiceOptions) -> Self {
+        // Any list makes the nodes check the route back to a client.
+        let allow = options.publish_allow.clone().filter(|list| !is_everybody(list));
         Self {
-            allow: options.publish_allow.clone().unwrap_or_default(),
+            allow: allow.unwrap_or_default(),
             deny: options.publish_deny.clone().unwrap_or_default(),
             addresses: options.publish_address.clone().unwrap_or_default(),
             port_addresses: options.port_addresses.clone(),
@@ -208,6 +210,13 @@ mod tests {
         assert_eq!(read(PUBLISH_PREFER.name, "local").unwrap().prefer, Some(Locality::Local));
         assert!(read(PUBLISH_STICKY.name, "client").unwrap().sticky);
         assert_eq!(read("traefik.enable", "true").unwrap(), PublishRules::default());
+    }
+
+    #[test]
+    fn a_lifted_list_is_the_same_as_no_label() {
+        assert_eq!(read(PUBLISH_ALLOW.name, "::/0, 0.0.0.0/0"), Ok(PublishRules::default()));
+        assert_eq!(read(PUBLISH_DENY.name, "None"), Ok(PublishRules::default()));
+        assert_eq!(read(PUBLISH_ALLOW.name, "0.0.0.0/0").unwrap().allow, list("0.0.0.0/0"));
     }
 
     #[test]

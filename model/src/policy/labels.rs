@@ -16,10 +16,13 @@ use crate::service::{STACK_LABEL, ServiceSpec, stack_of};
 use crate::task::Task;
 
 /// Returns the labels of a service that apply to its running tasks: its policy, its limits and its stack.
-pub fn for_nodes(labels: &Labels) -> ServiceLabels {
+pub fn for_nodes(labels: &ServiceLabels) -> ServiceLabels {
     let names = [STACK_LABEL, BANDWIDTH_SEND.name, BANDWIDTH_RECEIVE.name];
     let named = names.into_iter().filter_map(|name| labels.get_key_value(name));
-    let found = with_prefix(labels, POLICY_PREFIX).chain(named);
+    let lifted = labels.lifted_policies();
+    let policy =
+        with_prefix(labels, POLICY_PREFIX).filter(|(name, _)| !lifted.contains(&name.as_str()));
+    let found = policy.chain(named);
     Labels::from_iter(found.map(|(name, value)| (name.clone(), value.clone()))).into()
 }
 

@@ -4,6 +4,7 @@
 
 pub mod labels;
 pub mod protection;
+pub mod restrictions;
 pub mod rules;
 pub mod suggest;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Pure: whether a service is protected, and what an update takes away.
+//! Pure: whether a service is protected, and which addresses an update takes away.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use crate::cluster::tables::Tables;
 use crate::labels::policy::{Entry, Mode};
 use crate::name::short_list;
 use crate::network::NetworkSpec;
-use crate::network::port_addresses;
+use crate::network::publish::PublishRules;
 use crate::service::ServiceSpec;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -88,36 +88,20 @@ pub(super) fn by_network<'t>(
     })
 }
 
-/// Returns what a service loses with a new spec, such as `the egress policy`.
+/// Returns the addresses that a service loses with a new spec, such as `the source address`.
 pub fn losses(old: &ServiceSpec, new: &ServiceSpec, tables: &Tables) -> Vec<String> {
-    let [before, after] = [old, new].map(ServiceSpec::options);
-    let is_weaker = |(network, now): (&NetworkSpec, Protection)| {
-        now < Protection::of(mode_of_callers(before, network.labels.options()))
-    };
-    let callers =
-        before.allow.is_some() && after.allow.is_none() || by_network(new, tables).any(is_weaker);
+    let [before, after] = [old, new].map(|spec| PublishRules::of(spec.options()));
     let opens_port = new.endpoint.ports.iter().any(|port| {
-        port_addresses::find(&before.port_addresses, port).is_some()
-            && port_addresses::find(&after.port_addresses, port).is_none()
-            && after.publish_address.is_none()
+        !before.addresses_of(port).is_empty()
+            && after.addresses_of(port).is_empty()
+            && old.endpoint.ports.iter().any(|known| known.published_port == port.published_port)
     });
     let has_source = |spec| !tables.source_of_service(spec).is_empty();
     let lost = [
         (opens_port, "the address restriction of a port"),
-        (callers, "the policy for callers"),
-        (after.mode_of_egress() < before.mode_of_egress(), "the egress policy"),
-        (
-            before.publish_allow.is_some() && after.publish_allow.is_none(),
-            "the allow list of the ports",
-        ),
-        (
-            before.publish_deny.is_some() && after.publish_deny.is_none(),
-            "the deny list of the ports",
-        ),
         (has_source(old) && !has_source(new), "the source address"),
     ];
-    let floating =
-        before.floating_addresses().filter(|it| after.floating_addresses().all(|kept| kept != *it));
+    let floating = before.floating.difference(&after.floating);
     let named = lost.into_iter().filter(|(is_lost, _)| *is_lost).map(|(_, what)| what.to_owned());
     named.chain(floating.map(|it| format!("the floating address {it}"))).collect()
 }

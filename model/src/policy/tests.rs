@@ -1,5 +1,6 @@
 //! Tests of policy labels and their rules.
 
+use super::labels::for_nodes;
 use super::rules::ingress;
 use crate::labels::policy::Peer;
 use crate::labels::{ALLOW, EGRESS, Labels, NetworkLabels, POLICY_PREFIX, ServiceLabels};
@@ -20,12 +21,12 @@ fn entries_are_read_or_refused_by_name() {
     for (label, right, wrong) in [
         (
             ALLOW.name,
-            "none a, a,b:80 stack/a:53/udp container/a.b:icmp a:1-65535/sctp *:80 a:80,443/UDP",
-            " , none,a a:0 a:65536 a:2-1 a:80/icmp node/a stack/ * 10.0.0.1 10.0.0.0/8",
+            "none a, a,b:80 stack/a:53/udp container/a.b:icmp a:1-65535/sctp *:80 a:80,443/UDP *",
+            " , none,a a:0 a:65536 a:2-1 a:80/icmp node/a stack/ *,a 10.0.0.1 10.0.0.0/8",
         ),
         (
             EGRESS.name,
-            "none internet:443 10.1.0.0/16:443 10.1.1.1:53/udp fd00::1 [fd00::1]:80 fd00::/8:80 Example.org. *.example.org:80,443 *:80",
+            "none internet:443 10.1.0.0/16:443 10.1.1.1:53/udp fd00::1 [fd00::1]:80 fd00::/8:80 Example.org. *.example.org:80,443 *:80 *",
             " example *.org a*.example.org https://example.org 10.0.0.256 10.0.0.1,443 10.1/16 10.0.0.0/33 internet: none:80 [::1",
         ),
     ] {
@@ -43,11 +44,19 @@ fn entries_are_read_or_refused_by_name() {
 }
 
 #[test]
+fn nodes_do_not_get_a_lifted_policy() {
+    assert_eq!(*for_nodes(&labels("allow=* egress=*").into()), Labels::new());
+    assert_eq!(*for_nodes(&labels("allow=*:80 egress=*").into()), labels("allow=*:80"));
+}
+
+#[test]
 fn rules_follow_from_service_and_network() {
     for (service, network, expected) in [
         ("stack=shop mode=audit", "trusted=proxy", "open"),
         ("stack=shop", "isolate=stacks", "db stack/shop"),
         ("", "isolate=stacks", "db"),
+        ("allow=*", "", "open"),
+        ("stack=shop allow=*", "isolate=stacks", "db stack/shop"),
         ("stack=shop", "isolate=services trusted=api", "db api"),
         ("stack=shop allow=none", "isolate=stacks trusted=proxy", "db proxy"),
         ("stack=shop allow=api,proxy", "", "db shop_api shop_proxy proxy"),

@@ -4,42 +4,17 @@ use super::{egress_source, fixed_address};
 use crate::clock::Timestamp;
 use crate::labels::schedule::Schedule;
 use crate::labels::{
-    ADDRESS, ALLOW, API, BANDWIDTH_RECEIVE, BANDWIDTH_SEND, BadLabel, EGRESS_SOURCE, FLOATING,
-    FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, Place, SCHEDULE, ServiceLabels, VIP_PREFER,
+    ADDRESS, API, BANDWIDTH_RECEIVE, BANDWIDTH_SEND, BadLabel, EGRESS_SOURCE, FLOATING,
+    FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, SCHEDULE, ServiceLabels, VIP_PREFER,
     with_prefix,
 };
 use crate::network::endpoint::EndpointMode::Dnsrr;
 use crate::network::port_addresses;
 use crate::network::predefined::PredefinedNetwork;
-use crate::policy::labels::check_callers;
 use crate::service::ServiceMode::Replicated;
 use crate::service::ServiceSpec;
 use crate::task::Task;
-use crate::task::container::{Mount, MountKind};
-
-/// Checks the names and values of the labels that a spec adds or changes; `stored` is the spec that it replaces.
-///
-/// # Errors
-/// `BadLabel` for the first fault.
-pub fn check_changes(spec: &ServiceSpec, stored: Option<&ServiceSpec>) -> Result<(), BadLabel> {
-    let before = stored.map(by_place).unwrap_or_default();
-    let places = [Place::Service, Place::Container, Place::Volume];
-    for ((place, labels), known) in places.into_iter().zip(by_place(spec)).zip(before) {
-        place.check_changes(&labels, &known)?;
-    }
-    check_callers(ALLOW.name, &spec.options().allow, stored.map(|old| &old.options().allow))
-}
-
-/// Returns the labels of the service, of its container and of its volumes.
-fn by_place(spec: &ServiceSpec) -> [Labels; 3] {
-    let mut of_volumes = Labels::new();
-    for mount in &spec.task.container.mounts {
-        if let MountKind::Volume { labels, .. } = &mount.kind {
-            of_volumes.extend(labels.clone());
-        }
-    }
-    [Labels::clone(&spec.labels), spec.task.container.labels.clone(), of_volumes]
-}
+use crate::task::container::Mount;
 
 /// Checks that the options of a service fit the rest of its spec.
 ///

@@ -187,6 +187,8 @@ fn rules_take_ipv6_prefixes(lab: &Lab) {
     assert_eq!(seen(lab, "master", &by_ipv6), Err(Some(7)));
     assert_contains(&debug(lab, "node01", "ingress"), "fd20::50/128");
 
+    label("--label-add swarmnet.publish.allow=0.0.0.0/0,::/0");
+    wait_for("everybody is allowed", || answers(&by_ipv6) && answers(by_ipv4));
     label("--label-rm swarmnet.publish.allow --label-add swarmnet.publish.address=fd20::110");
     wait_for("one address answers", || {
         is_refused(lab, by_ipv4) && is_refused(lab, "[fd20::100]:8080")

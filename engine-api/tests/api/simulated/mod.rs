@@ -9,6 +9,7 @@ pub(crate) mod leader;
 mod networks;
 mod placement;
 mod restarts;
+mod restrictions;
 mod task_states;
 mod updates;
 

@@ -163,6 +163,7 @@ fn a_policy_and_a_trace_apply(mail: Caller<'_>) {
     assert_contains(&trace(lab, "mail", CLIENT), &step);
     assert_contains(&trace(lab, "mail", "10.20.20.51"), "denied by swarmnet.policy.egress");
     assert_eq!(mail.seen().as_deref(), Some(SECOND));
+    lab.docker("service update --detach --label-add swarmnet.policy.egress=* mail");
     lab.docker("service update --detach --label-rm swarmnet.policy.egress mail");
 }
 

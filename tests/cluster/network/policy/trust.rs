@@ -1,4 +1,4 @@
-//! Labels mean what they say, and no protection goes without a warning.
+//! Labels mean what they say, and no protection goes by accident.
 
 use super::{label, swarmnet};
 use crate::lab::{Lab, SLEEPER, assert_contains, wait_for};
@@ -36,16 +36,21 @@ pub(crate) fn labels_mean_what_they_say(lab: &Lab) {
 
     label(lab, "own_db", "egress=none --label-add swarmnet.policy.mode.egress=audit");
     assert_contains(&listed(), "own_db enforced audited apps: allow");
-    for (change, lost) in [
-        ("rollback", "the egress policy"),
-        ("update --label-rm swarmnet.policy.allow", "the policy for callers"),
-    ] {
-        assert_contains(
-            &lab.sh("master", &format!("docker service {change} --detach own_db")).text(),
-            &format!("removes {lost}"),
-        );
-        assert_contains(&swarmnet(lab, "status"), &format!("own_db has removed {lost}"));
-    }
-    lab.docker("service update --detach --label-add reviewed=1 own_db");
+
+    // An audit protects nothing, so a rollback may remove it.
+    lab.docker("service rollback --detach own_db");
+    let removal = "service update --detach --label-rm swarmnet.policy.allow own_db";
+    let refusal = lab.refused("master", removal);
+    assert_contains(&refusal, "would remove the policy for callers");
+    let (_, command) = refusal.split_once("on purpose: ").unwrap();
+    lab.ok("master", &["sh", "-c", command.lines().next().unwrap()]);
+    answers("db");
+    assert_contains(&listed(), "own_db open open apps: no allow, no isolate");
+    lab.docker(removal);
     assert!(!swarmnet(lab, "status").contains("has removed"));
+
+    label(lab, "own_db", "allow=none");
+    let refusal = lab.refused("master", "service rollback --detach own_db");
+    assert_contains(&refusal, "the rollback would loosen the policy for callers");
+    answers("refused");
 }

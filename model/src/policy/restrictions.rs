@@ -1,0 +1,169 @@
+//! Pure: refuses updates and rollbacks that would loosen a restriction as a side effect.
+//!
+//! The restrictions are the allow list and the deny list of the ports, and enforced policies. An update may give their
+//! labels any value, but must not omit them: `docker stack deploy` omits each label that was added by hand. Each label
+//! has a value that restricts nothing, and may be omitted once it has that value.
+//!
+//! A rollback names no value, so it must not loosen a restriction at all. An automatic rollback is not checked: it
+//! restores the previous spec whole, and `swarmnet status` names what it has loosened.
+
+use ipnetwork::IpNetwork;
+
+use super::protection::{Protection, by_network, losses};
+use super::rules::mode_of_callers;
+use crate::cluster::tables::Tables;
+use crate::error::CallError;
+use crate::labels::policy::{ANY, AUDIT, Entry, Mode};
+use crate::labels::value::{EVERYBODY, NOBODY, NONE, is_within};
+use crate::labels::{ALLOW, EGRESS, EGRESS_MODE, MODE, PUBLISH_ALLOW, PUBLISH_DENY};
+use crate::name::{shell_word, short_list};
+use crate::network::publish::PublishRules;
+use crate::service::update::UpdateState;
+use crate::service::{Service, ServiceSpec};
+
+#[derive(Clone, Copy)]
+struct Restriction {
+    title: &'static str,
+    label: &'static str,
+    /// Value of the label that restricts nothing.
+    lifted: &'static str,
+}
+
+impl Restriction {
+    fn is_omitted(self, old: &ServiceSpec, new: &ServiceSpec) -> bool {
+        old.labels.contains_key(self.label) && !new.labels.contains_key(self.label)
+    }
+}
+
+/// Checks that an update omits no restriction.
+///
+/// # Errors
+/// `InvalidArgument`, with the command that lifts the restrictions.
+pub fn check_update(
+    old: &ServiceSpec,
+    new: &ServiceSpec,
+    tables: &Tables,
+) -> Result<(), CallError> {
+    let mut omitted = loosened(old, new, tables);
+    omitted.retain(|restriction| restriction.is_omitted(old, new));
+    if omitted.is_empty() {
+        return Ok(());
+    }
+    Err(CallError::invalid(format!(
+        "the update would remove {} of service {}, because it omits {}. Keep such labels, or first lift them on \
+         purpose: {}",
+        titles(&omitted),
+        new.name,
+        short_list(omitted.iter().map(|restriction| restriction.label)),
+        command(&omitted, new)
+    )))
+}
+
+/// Checks that a rollback loosens no restriction.
+///
+/// # Errors
+/// `InvalidArgument`, with the command that gives the labels their previous values.
+pub fn check_rollback(
+    present: &ServiceSpec,
+    previous: &ServiceSpec,
+    tables: &Tables,
+) -> Result<(), CallError> {
+    let loosened = loosened(present, previous, tables);
+    if loosened.is_empty() {
+        return Ok(());
+    }
+    let name = &present.name;
+    let image = &previous.task.container.image;
+    let example = if *image == present.task.container.image {
+        String::new()
+    } else {
+        format!(", as with `docker service update --image {} {name}`", shell_word(image))
+    };
+    Err(CallError::invalid(format!(
+        "the rollback would loosen {} of service {name}. Deploy the previous version with the present labels \
+         instead{example}. To loosen only these labels, on purpose: {}",
+        titles(&loosened),
+        command(&loosened, previous)
+    )))
+}
+
+/// Returns what the last update or rollback of a service has removed or loosened as a side effect.
+pub fn side_effects(service: &Service, tables: &Tables) -> Vec<String> {
+    let Some(old) = &service.previous_spec else { return Vec::new() };
+    let new = &service.spec;
+    let is_rollback = matches!(
+        service.update_status.as_ref().map(|status| status.state),
+        Some(
+            UpdateState::RollbackStarted
+                | UpdateState::RollbackPaused
+                | UpdateState::RollbackCompleted
+        )
+    );
+    let mut unasked = loosened(old, new, tables);
+    unasked.retain(|restriction| is_rollback || restriction.is_omitted(old, new));
+    let named = unasked.into_iter().map(|restriction| restriction.title.to_owned());
+    named.chain(losses(old, new, tables)).collect()
+}
+
+/// Returns the restrictions under which the new spec allows a connection that the old spec denies. Lists of clients
+/// count only for a new spec with ports, and a policy for callers only on the networks of the new spec.
+fn loosened(old: &ServiceSpec, new: &ServiceSpec, tables: &Tables) -> Vec<Restriction> {
+    let before = old.options();
+    let after = new.options();
+    let old_rules = PublishRules::of(before);
+    let new_rules = PublishRules::of(after);
+    let has_ports = !new.endpoint.ports.is_empty();
+    let allows_more = !old_rules.allow.is_empty()
+        && (new_rules.allow.is_empty() || !covers(&old_rules.allow, &new_rules.allow));
+    let denies_less = !covers(&new_rules.deny, &old_rules.deny);
+
+    let on_enforced_networks =
+        Vec::from_iter(by_network(new, tables).filter_map(|(network, now)| {
+            (mode_of_callers(before, network.labels.options()) == Some(Mode::Enforce))
+                .then_some(now)
+        }));
+    let has_more_callers = !on_enforced_networks.is_empty()
+        && is_wider(before.allow.as_deref(), after.allow.as_deref());
+    let audits_callers = on_enforced_networks.contains(&Protection::Audited);
+
+    let enforced_egress = before.mode_of_egress() == Some(Mode::Enforce);
+    let has_more_egress =
+        enforced_egress && is_wider(before.egress.as_deref(), after.egress.as_deref());
+    let audits_egress = enforced_egress && after.mode_of_egress() == Some(Mode::Audit);
+
+    let rows = [
+        (has_ports && allows_more, "the allow list of the ports", PUBLISH_ALLOW.name, EVERYBODY),
+        (has_ports && denies_less, "the deny list of the ports", PUBLISH_DENY.name, NONE),
+        (has_more_callers, "the policy for callers", ALLOW.name, ANY),
+        (audits_callers, "the enforcement of the policy for callers", MODE.name, AUDIT),
+        (has_more_egress, "the egress policy", EGRESS.name, ANY),
+        (audits_egress, "the enforcement of the egress policy", EGRESS_MODE.name, AUDIT),
+    ];
+    let found = rows.into_iter().filter(|(is_loosened, ..)| *is_loosened);
+    found.map(|(_, title, label, lifted)| Restriction { title, label, lifted }).collect()
+}
+
+/// True if each of the `inner` prefixes is within one of the `outer` ones.
+fn covers(outer: &[IpNetwork], inner: &[IpNetwork]) -> bool {
+    let mut with_clients = inner.iter().filter(|prefix| **prefix != NOBODY);
+    with_clients.all(|prefix| outer.iter().any(|wide| is_within(*prefix, *wide)))
+}
+
+/// True if a policy has lost its list, or has an entry that no old entry covers.
+fn is_wider(old: Option<&[Entry]>, new: Option<&[Entry]>) -> bool {
+    let Some(entries) = new else { return old.is_some() };
+    entries.iter().any(|entry| !old.into_iter().flatten().any(|known| known.covers(entry)))
+}
+
+fn titles(restrictions: &[Restriction]) -> String {
+    Vec::from_iter(restrictions.iter().map(|restriction| restriction.title)).join(" and ")
+}
+
+/// Returns the command that gives the labels their values in `wanted`, and lifts those that it lacks.
+fn command(restrictions: &[Restriction], wanted: &ServiceSpec) -> String {
+    let options = restrictions.iter().map(|restriction| {
+        let value = wanted.labels.get(restriction.label).map_or(restriction.lifted, String::as_str);
+        format!("--label-add {}", shell_word(&format!("{}={value}", restriction.label)))
+    });
+    format!("docker service update --detach {} {}", Vec::from_iter(options).join(" "), wanted.name)
+}
