@@ -272,6 +272,12 @@ pub const REASONS: &[Reason] = &[
         "a host process called a published port with a TTL of 1, and got a reset",
         "`swarmnet status` checks the path from the host in this way",
     ),
+    noise(
+        45,
+        "PRIVATE_PORT",
+        "a database port of a stack admits only private clients and the swarm's nodes, within the node's `allowed-clients`",
+        "list the clients of the service in the label swarmnet.publish.allow",
+    ),
 ];
 
 const fn reason(number: u32, name: &'static str, cause: &'static str, fix: &'static str) -> Reason {

@@ -47,6 +47,8 @@ pub enum Feature {
     LostNodeProbes,
     /// The values `*` of a policy and `none` of a deny list. For an older leader they are invalid, and allow nothing.
     LiftedRestrictions,
+    /// The leader records the database ports of `docker stack deploy`, and restricts them in the views.
+    PrivatePorts,
 }
 
 /// Row of the table of features.
@@ -65,6 +67,7 @@ impl Feature {
         Self::KeptAnonymousVolumes,
         Self::LostNodeProbes,
         Self::LiftedRestrictions,
+        Self::PrivatePorts,
     ];
 
     pub(crate) fn row(self) -> FeatureRow {
@@ -83,6 +86,9 @@ impl Feature {
                 level: Level(42),
                 release: "0.6",
             },
+            Self::PrivatePorts => {
+                FeatureRow { title: "private database ports", level: Level(43), release: "0.6" }
+            }
         }
     }
 }

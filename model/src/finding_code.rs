@@ -151,6 +151,10 @@ codes! {
         ClientsRefused = "clients-refused", "nothing listens on a published port, and clients are refused",
             message: "service web publishes its port 80, but listens on 127.0.0.1:80",
             fix: "listen on 0.0.0.0:80, or publish the right port";
+        PrivatePortRefuses = "private-port-refuses", "a database port of a stack has refused clients in the last ten minutes",
+            message: "port 5432/tcp of service shop_db has refused clients",
+            cause: "it admits [only private clients](../concepts/ports.md#database-ports-in-a-stack-file); scanners cause this, too",
+            fix: "if the clients are yours, list them in `swarmnet.publish.allow`";
         CallsRefused = "calls-refused", "a service calls a port on which another service does not listen",
             message: "web calls port 80 of service api, which listens on 0.0.0.0:3000",
             fix: "configure the caller to use that port";

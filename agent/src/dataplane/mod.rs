@@ -295,9 +295,13 @@ impl Wiring for DataPlane {
         if let Some((maps, view)) = self.maps().zip(view) {
             let journal = self.inner.journal.read();
             let read = move || {
-                (flows::failed_calls(&maps, &view), refusals::recent(&maps, &view, &journal))
+                (
+                    flows::failed_calls(&maps, &view),
+                    refusals::recent(&maps, &view, &journal),
+                    refusals::refusing_ports(&maps),
+                )
             };
-            (facts.failed_calls, facts.refusals) =
+            (facts.failed_calls, facts.refusals, facts.refusing_ports) =
                 tokio::task::spawn_blocking(read).await.unwrap_or_default();
         }
         facts

@@ -5,7 +5,9 @@ use std::fmt;
 use std::path::Path;
 
 use serde::Serialize;
-use swarmnet_ebpf::abi::{Be32, IFACE_UPLINK, PORT_ALLOWLIST, PORT_OF_HOST, SlotRange};
+use swarmnet_ebpf::abi::{
+    Be32, IFACE_UPLINK, LIST_PRIVATE, PORT_ALLOWLIST, PORT_OF_HOST, PORT_PRIVATE, SlotRange,
+};
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, FloatingMap, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Svc,
 };
@@ -137,6 +139,7 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
             Some(ServiceKey::Host(task)) => (evidence.task_name(task), "host"),
             None => (format!("service {}", port.service_index), "unknown"),
         };
+        let list = if port.flags & PORT_PRIVATE == 0 { port.service_index } else { LIST_PRIVATE };
         found.push(IngressPort {
             address: (key.addr != Be32::ZERO).then(|| address(key.addr)),
             published: key.port.port(),
@@ -145,7 +148,7 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
             service: name,
             mode,
             slots: SlotRange::unpack(service.mesh_slots).count,
-            clients: (port.flags & PORT_ALLOWLIST != 0).then(|| clients(port.service_index)),
+            clients: (port.flags & PORT_ALLOWLIST != 0).then(|| clients(list)),
             conflict: false,
             owner: None,
         });

@@ -1,7 +1,7 @@
 //! Traffic between tasks and services: connections that tasks of this node have made, and calls of
 //! its published ports.
 
-use swarmnet_ebpf::abi::{DROP_POLICY, MESH_SELF, VNI_HOST};
+use swarmnet_ebpf::abi::{DROP_POLICY, MESH_SELF, VNI_HOST, VNI_MESH_FWD};
 use swarmnet_ebpf::drops::reason_of;
 use swarmnet_ebpf::map::TrafficMap;
 use swarmnet_model::diagnostics::query::{Party, Traffic};
@@ -19,7 +19,8 @@ use crate::dataplane::inputs::numbers::ServiceKey;
 pub(super) fn of(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
     let parties = Parties::of(evidence);
     let mut found = Vec::new();
-    for (key, counted) in evidence.maps.entries::<TrafficMap>()? {
+    // The refusals of private ports have no parties.
+    for (key, counted) in evidence.maps.select::<TrafficMap>(|key, _| key.vni != VNI_MESH_FWD)? {
         let to = match key.dst.addr() {
             MESH_SELF => Party::clients(),
             addr if key.vni == VNI_HOST && addr.is_unspecified() => Party::outside(),

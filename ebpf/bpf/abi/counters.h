@@ -50,6 +50,7 @@ enum drop_reason {
 	DROP_NO_ROUTER = 42,
 	DROP_BANNED = 43,
 	DROP_HOST_PROBE = 44,
+	DROP_PRIVATE_PORT = 45,
 };
 
 struct counter {
@@ -66,7 +67,7 @@ struct svc_stat {
 SWN_SIZE(svc_stat, 32);
 
 struct traffic_key { /* source and destination */
-	__u32 vni; /* VNI_HOST: through the task's gateway */
+	__u32 vni; /* VNI_HOST: through the task's gateway; VNI_MESH_FWD: see `add_private_refusal` */
 	__be32 src;
 	__be32 dst; /* 0: any address outside; SWN_MESH_SELF: clients of published ports */
 };

@@ -33,6 +33,7 @@ enum port_flag {
 	PORT_FLOATING = 16, /* the address is a floating one, which no interface has */
 	PORT_HOST_MODE = 32,
 	PORT_DENYLIST = 64,
+	PORT_PRIVATE = 128, /* with PORT_ALLOWLIST: the list is LIST_PRIVATE */
 };
 
 enum ban_cache { /* map `unbanned`: version of the bans(32) | IPv4 client(32), by a hash of the client */
@@ -41,6 +42,7 @@ enum ban_cache { /* map `unbanned`: version of the bans(32) | IPv4 client(32), b
 };
 
 enum client_list { /* bits of `owner` in a prefix6_key */
+	LIST_PRIVATE = 1 << 27, /* in allow_src and allow_src6, in place of a service: private clients and nodes */
 	LIST_ALIASES = 1 << 28, /* in bans: IPv6 clients that are banned by their aliases */
 	LIST_IPV4 = 1 << 29, /* the first word of the address is an IPv4 address */
 	LIST_DENY = 1 << 30, /* in allow_src6: the clients that a service denies */

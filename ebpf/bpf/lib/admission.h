@@ -50,6 +50,18 @@ static __noinline int find_port(const struct pkt *p, struct entry *e)
 	return 1;
 }
 
+/* Returns the owner of a port's allow list. The other ports of a service with a private port have their own list. */
+static __always_inline __u32 allow_list_of(__u32 service_index, __u32 port_flags)
+{
+	return port_flags & PORT_PRIVATE ? LIST_PRIVATE : service_index;
+}
+
+/* Returns the drop reason for a client that is not in a port's allow list. */
+static __always_inline int not_allowed(__u32 port_flags)
+{
+	return port_flags & PORT_PRIVATE ? DROP_PRIVATE_PORT : DROP_NOT_ALLOWED;
+}
+
 /*
  * True if the client's address is in the allow list. This address may be forged. So a flow begins,
  * or moves to another device, only if answers to the address leave by the device that the packet
@@ -58,7 +70,7 @@ static __noinline int find_port(const struct pkt *p, struct entry *e)
  */
 static __always_inline int client_allowed(const struct pkt *p, const struct entry *e)
 {
-	struct allow_key k = { .prefixlen = 64, .service_index = e->service_index, .addr = p->src };
+	struct allow_key k = { .prefixlen = 64, .addr = p->src };
 	struct conf *c = the_conf();
 
 	if (!(e->port_flags & PORT_ALLOWLIST))
@@ -67,6 +79,7 @@ static __always_inline int client_allowed(const struct pkt *p, const struct entr
 		return 1;
 	if (c && e->flags & CT_TO_TASK)
 		k.addr = c->node_addr;
+	k.service_index = allow_list_of(e->service_index, e->port_flags);
 	return !!bpf_map_lookup_elem(&allow_src, &k);
 }
 
@@ -85,7 +98,7 @@ CHECKED_ONCE int client_refusal(const struct pkt *p, const struct entry *e)
 	if (!(e->flags & (CT_TO_TASK | ENTRY_IPV6)) && is_banned(client, e->service_index, e->port_flags) &&
 	    !bpf_map_lookup_elem(&local_addrs, &client))
 		return DROP_BANNED;
-	return client_allowed(p, e) ? 0 : DROP_NOT_ALLOWED;
+	return client_allowed(p, e) ? 0 : not_allowed(e->port_flags);
 }
 
 #endif

@@ -86,6 +86,17 @@ CHECKED_ONCE int add_refusal(const struct traffic_key *key)
 	return 0;
 }
 
+/* Records that a private port has refused a client. The key has protocol and port, so scanners evict no counters. */
+CHECKED_ONCE int add_private_refusal(__u32 proto, __u32 port)
+{
+	struct traffic_key k = { .vni = VNI_MESH_FWD, .src = bpf_htonl(proto), .dst = bpf_htonl(port) };
+	struct traffic *t = is_traced() ? 0 : traffic_of(&k);
+
+	if (t)
+		note_refusal(t);
+	return 0;
+}
+
 /* Adds a frame of `len` bytes to the counters of a pair; `reason` is that of its drop, or 0. */
 CHECKED_ONCE int add_traffic(const struct traffic_key *key, const struct pkt *p, __u32 reason, __u32 len)
 {

@@ -229,6 +229,8 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc) {
 		if (is_external_ipv4(e) && is_of_host(skb, p))
 			return PASS_ON;
+		if (rc == DROP_PRIVATE_PORT)
+			add_private_refusal(p->proto, bpf_ntohs(p->dport));
 		DROP(rc);
 	}
 	if (p->ttl <= 1)

@@ -9,11 +9,13 @@ abi_enums! {
     "svc_flag" as u32 { SVC_USED = 1, }
     "slot_limit" as u32 { SLOT_SEED = 0x4000_0000, SLOT_PAIRS_MAX = 1024, }
     "ban_cache" as u32 { UNBANNED_BITS = 12, BANS_VERSION = 1 << 12, }
-    "client_list" as u32 { LIST_ALIASES = 0x1000_0000, LIST_IPV4 = 1 << 29, LIST_DENY = 1 << 30, }
+    "client_list" as u32 {
+        LIST_PRIVATE = 0x0800_0000, LIST_ALIASES = 0x1000_0000, LIST_IPV4 = 1 << 29, LIST_DENY = 1 << 30,
+    }
     "port_flag" as u16 {
         PORT_LOCAL_PREF = 1, PORT_ALLOWLIST = 2, PORT_OF_HOST = 4, PORT_STICKY = 8,
         PORT_FLOATING = 16, PORT_HOST_MODE = 32,
-        PORT_DENYLIST = 64,
+        PORT_DENYLIST = 64, PORT_PRIVATE = 128,
     }
 }
 

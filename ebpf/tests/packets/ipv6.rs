@@ -219,6 +219,11 @@ fn an_allowed_client_must_come_by_the_device_of_its_route() {
     world.maps.delete::<AllowSrc>(&all_of_ipv4).unwrap();
     world.maps.set::<AllowSrc6>(&key(MESH_SVC, 32), &1).unwrap();
     assert_arrives(&world, &syn, "tcp ALIAS:4000");
+    world.publish(30000, TCP, 80, PORT_ALLOWLIST | PORT_PRIVATE);
+    assert_eq!(visit(&world, &syn), "pass PRIVATE_PORT");
+    world.maps.set::<AllowSrc6>(&key(LIST_PRIVATE, 32), &1).unwrap();
+    assert_arrives(&world, &syn, "tcp ALIAS:4000");
+    world.publish(30000, TCP, 80, PORT_ALLOWLIST);
     add_route(UP + 1, 48);
     assert_eq!(visit(&world, &syn), "pass NOT_ALLOWED");
 }

@@ -320,6 +320,28 @@ fn an_allow_list_admits_only_its_clients() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn a_private_port_has_the_list_of_private_clients_and_counts_the_others() {
+    let world = World::new();
+    world.mesh_to(&[51]);
+    world.publish(30000, 6, 80, PORT_ALLOWLIST | PORT_PRIVATE);
+    for (service_index, clients) in [(LIST_PRIVATE, "10.20.20.0"), (MESH_SVC, "10.20.21.0")] {
+        let key = AllowKey { prefixlen: 32 + 24, service_index, addr: ip(clients) };
+        world.maps.set::<AllowSrc>(&key, &1).unwrap();
+    }
+    world.check(
+        "
+        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S ttl=63
+        up: tcp 10.20.21.50:4000 > 10.20.20.100:30000 S => drop PRIVATE_PORT
+        ",
+    );
+    let [src, dst] = [6, 30000].map(|number| Be32::new(std::net::Ipv4Addr::from_bits(number)));
+    let counted =
+        world.maps.get::<TrafficMap>(&TrafficKey { vni: VNI_MESH_FWD, src, dst }).unwrap();
+    assert_eq!(counted.map(|traffic| traffic.refusals), Some(1));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn local_preference_passes_over_other_nodes() {
     let world = World::new();
     world.mesh_to(&[51, 52]);

@@ -105,6 +105,7 @@ pub(crate) fn service(service: &Service, with_defaults: bool) -> Value {
         served: _,
         constraints_before_move: _,
         had_several_replicas: _,
+        private_ports: _,
         extensions: _,
         images: _,
         endpoint: given,

@@ -9,7 +9,7 @@ use swarmnet_docker_client::objects::Network as EngineNetwork;
 use swarmnet_model::policy::protection::losses;
 use swarmnet_model::reference::{Named, resolve, same_only};
 use swarmnet_model::rules::service_images::pushed_tag;
-use swarmnet_model::rules::volume_warnings;
+use swarmnet_model::rules::{private_ports, volume_warnings};
 use swarmnet_model::service::short_name;
 use swarmnet_model::{
     Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceId, ServiceMode, ServiceSpec,
@@ -88,6 +88,7 @@ pub(crate) async fn create(mut x: Exchange) -> Answer {
     warnings.extend(warnings::of_service(&spec, &tables));
     warnings.extend(service_warnings::of_schedule(&spec));
     warnings.extend(service_warnings::of_local_volumes(&x.app.engine, &spec, &tables).await);
+    warnings.extend(private_port_warning(&tables, None, &spec)?);
     let endpoint = spec.endpoint.clone();
     let call = Call::CreateService { spec: Box::new(spec), registry_auth: auth.given() };
     let taken = port_warnings::of_taken_ports(&x.app, &endpoint, None, &tables);
@@ -117,6 +118,7 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
             let spec = read_spec(&x, document.value, &tables).await?;
             volume_names::check(&x.app.engine, &spec, &present.spec.task.container.mounts).await?;
             warnings.extend(warnings::of_service(&spec, &tables));
+            warnings.extend(private_port_warning(&tables, Some(present), &spec)?);
             // A pushed tag is the same on all nodes, so dropping a digest needs no warning.
             if spec == present.spec || pushed_tag(&tables, &spec.task.container.image).is_none() {
                 warnings.extend(service_warnings::of_missing_digest(&present.spec, &spec));
@@ -143,6 +145,15 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
     x.app.ask(Call::UpdateService { id, version, spec, registry_auth }).await?;
     warnings.extend(port_warnings::of_closed_ports(&x.app, &present.id, &tables).await);
     reply::ok(&json!({"Warnings": (!warnings.is_empty()).then_some(warnings)}))
+}
+
+/// Refuses the spec here already if a port cannot become private: an older leader would accept it, and open the port.
+fn private_port_warning(
+    tables: &Tables,
+    present: Option<&Service>,
+    spec: &ServiceSpec,
+) -> Result<Option<String>, CallError> {
+    Ok(private_ports::warning(spec, &private_ports::record(tables, present, spec)?))
 }
 
 pub(crate) async fn remove(x: Exchange, id: &str) -> Answer {

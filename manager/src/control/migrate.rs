@@ -84,6 +84,8 @@ fn restore(service: &mut Service, id: &str, state: ImportedService) {
     service.id = ServiceId::from_text(id);
     service.previous_spec = state.previous_spec;
     service.registry = state.registry;
+    // Docker Swarm has served these ports to everybody.
+    service.private_ports.clear();
     service.endpoint = Some(state.endpoint);
     service.job = state.job.or(service.job);
 }

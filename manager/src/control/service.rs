@@ -2,8 +2,8 @@
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
 use swarmnet_model::policy::restrictions;
-use swarmnet_model::rules::scale_up;
 use swarmnet_model::rules::service_versions::{self, NextVersion, has_newest_data};
+use swarmnet_model::rules::{private_ports, scale_up};
 use swarmnet_model::{
     CallError, Code, IdSource, PublishMode, RegistryAccess, RegistryAuth, RegistryLogin,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
@@ -35,6 +35,7 @@ pub(super) fn create(
         registry_auth.map(|given| with_origin(given, &spec.task.container.image, now));
     let service = Service {
         registry: RegistryAccess { current: credentials, previous: None },
+        private_ports: private_ports::record(tables, None, spec)?,
         ..Service::new(id.clone(), spec.clone(), now)
     };
     let consent = volume_consent::of_spec(tables, &service);
@@ -70,6 +71,7 @@ pub(super) fn update(
     restrictions::check_update(&present.spec, spec, tables)?;
     scale_up::check(tables, present, spec)?;
     let mut service = present.clone();
+    service.private_ports = private_ports::record(tables, Some(present), spec)?;
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     if *spec != present.spec || !has_newest_data(tables, present) {
         service_versions::replace(tables, &mut service, NextVersion::Spec(spec), now);

@@ -7,10 +7,12 @@
 use swarmnet_model::labels::ServiceLabels;
 use swarmnet_model::network::port_addresses;
 use swarmnet_model::network::publish::PublishRules;
+use swarmnet_model::rules::private_ports;
 use swarmnet_model::{PortSpec, Service, Tables};
 
 pub(super) fn rules(tables: &Tables, service: &Service) -> PublishRules {
     let mut rules = PublishRules::of(service.spec.options());
+    rules.private_ports = private_ports::enforced(&service.spec, &service.private_ports);
     let present = &service.spec.endpoint.ports;
     if !present.is_empty() {
         rules.deny.extend(tables.swarm_options().publish_deny.iter().flatten());

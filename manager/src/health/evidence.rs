@@ -1,10 +1,10 @@
 //! Pure: the tables together with the nodes' observations about applications.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::diagnostics::applications::{ClosedPort, FailedLookup, Refusal, TaskOutput};
 use swarmnet_model::diagnostics::flows::Flow;
-use swarmnet_model::{Node, NodeId, ProbeReport, Tables, Task, TaskId, Timestamp};
+use swarmnet_model::{Node, NodeId, NodePort, ProbeReport, Tables, Task, TaskId, Timestamp};
 
 pub(super) struct Evidence<'a> {
     pub(super) tables: &'a Tables,
@@ -15,6 +15,7 @@ pub(super) struct Evidence<'a> {
     pub(super) denied_calls: Vec<(&'a NodeId, &'a Flow)>,
     /// Refusals, each with its task.
     pub(super) refusals: Vec<(&'a Task, &'a Refusal)>,
+    pub(super) refusing_ports: BTreeSet<NodePort>,
     pub(super) unserved_packets: u64,
 }
 
@@ -42,6 +43,7 @@ impl<'a> Evidence<'a> {
             failed_lookups: Vec::new(),
             denied_calls: Vec::new(),
             refusals: Vec::new(),
+            refusing_ports: BTreeSet::new(),
             unserved_packets: 0,
         };
         for (node, report) in found {
@@ -66,6 +68,7 @@ impl<'a> Evidence<'a> {
                     evidence.refusals.push((task, refusal));
                 }
             }
+            evidence.refusing_ports.extend(&facts.refusing_ports);
             evidence.denied_calls.extend(facts.failed_calls.iter().map(|flow| (node, flow)));
             evidence.unserved_packets =
                 evidence.unserved_packets.saturating_add(facts.unserved_packets);

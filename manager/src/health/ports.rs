@@ -1,15 +1,19 @@
-//! Pure: reports running tasks that do not listen where their clients connect.
+//! Pure: reports running tasks that do not listen where their clients connect, and private ports that refuse clients.
 //!
 //! A closed port is a fault only if a client was refused: many programs listen late, or only on demand.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use swarmnet_model::diagnostics::applications::ClosedPort;
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::diagnostics::remedies::ignore_command;
+use swarmnet_model::labels::PUBLISH_ALLOW;
 use swarmnet_model::name::short_list;
-use swarmnet_model::{FindingCode, PublishMode, Service, Task};
+use swarmnet_model::network::private_ports::is_private;
+use swarmnet_model::rules::private_ports;
+use swarmnet_model::{FindingCode, NodePort, PublishMode, Service, Task};
 
 use super::evidence::Evidence;
 
@@ -101,6 +105,34 @@ pub(super) fn finding(evidence: &Evidence<'_>, service: &Service) -> Option<Find
         "a client would be refused",
         &remedy,
     ))
+}
+
+/// Returns a warning, because the refused clients may as well be scanners.
+pub(super) fn refused_by_private_port(
+    evidence: &Evidence<'_>,
+    service: &Service,
+) -> Option<Finding> {
+    let private = private_ports::enforced(&service.spec, &service.private_ports);
+    let tasks = evidence.tables.tasks.of(&service.id).filter(|task| task.is_live());
+    let ports = service.endpoint.as_ref()?.ports.iter();
+    let ports: BTreeSet<_> = ports
+        .chain(tasks.flat_map(|task| task.host_ports()))
+        .filter(|port| is_private(&private, port))
+        .map(|port| NodePort { port: port.published_port, protocol: port.protocol })
+        .filter(|port| evidence.refusing_ports.contains(port))
+        .collect();
+    if ports.is_empty() {
+        return None;
+    }
+    let code = FindingCode::PrivatePortRefuses;
+    let what =
+        format!("port {} of service {} has refused clients", short_list(ports), service.spec.name);
+    let effect = "a database port of a stack admits only private clients and the swarm's nodes";
+    let remedy = format!(
+        "if these clients are yours, list all clients in the label {PUBLISH_ALLOW}. Otherwise: {}",
+        ignore_command(&service.spec, code)
+    );
+    Some(Finding::warning(code, "swarm", what, effect, &remedy))
 }
 
 fn socket_text(socket: &SocketAddr) -> String {

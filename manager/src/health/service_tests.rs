@@ -9,11 +9,12 @@ use swarmnet_model::diagnostics::applications::{
 };
 use swarmnet_model::diagnostics::health::{InProgress, Severity};
 use swarmnet_model::diagnostics::rollout::FailedUpdate;
+use swarmnet_model::network::private_ports::PrivatePort;
 use swarmnet_model::testing::edit_task;
 use swarmnet_model::{ServiceId, TaskId, UpdateState, UpdateStatus};
 
 use super::*;
-use crate::world::World;
+use crate::world::{World, port};
 
 const LATER: Duration = Duration::from_secs(600);
 
@@ -481,4 +482,19 @@ fn an_oom_kill_does_not_hide_the_output_of_a_newer_failure_with_another_error() 
         assert!(finding.what.contains("exit 3"), "{given}\n{}", finding.what);
         assert_eq!(finding.output.as_deref(), Some("last log line: no config"), "{given}");
     }
+}
+
+#[test]
+fn a_private_port_that_refuses_clients_is_named_with_the_label() {
+    let refusing = |name: &str| ApplicationFacts {
+        refusing_ports: [name.parse().unwrap()].into(),
+        ..ApplicationFacts::default()
+    };
+    let mut world = published("");
+    world.edit("web", |service| service.private_ports = [PrivatePort::of(&port("8080:80"))].into());
+    assert_eq!(codes(&health(&world, refusing("8081"))), "");
+    let found = health(&world, refusing("8080"));
+    assert_eq!(codes(&found), "!private-port-refuses");
+    assert_eq!(found.findings[0].what, "port 8080/tcp of service web has refused clients");
+    assert!(found.findings[0].remedy.contains("swarmnet.publish.allow"));
 }

@@ -35,6 +35,7 @@ pub(super) fn findings(evidence: &Evidence<'_>) -> Vec<Finding> {
         }
         findings.extend(ports::finding(evidence, service));
         findings.extend(closed_ports::findings(service, tables));
+        findings.extend(ports::refused_by_private_port(evidence, service));
         findings.extend(copies.findings(service, &own));
         findings.extend(labels::wrong_schedule(service));
         findings.extend(idle::no_eligible_node(tables, service));

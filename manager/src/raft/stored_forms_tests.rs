@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_model::cluster::volumes::LostVolume;
 use swarmnet_model::feature::Level;
+use swarmnet_model::network::private_ports::PrivatePort;
 use swarmnet_model::service::served::{Served, ServedVersions};
 use swarmnet_model::task::image_content::{ContentIds, ImageContent, ReportedImage};
 use swarmnet_model::task::slot_history::{Attempt, Outcome, SlotHistory, UsedImages};
@@ -23,6 +24,7 @@ use swarmnet_proto::document::{decode_whole, encode};
 use super::stored_objects::{cluster, description, node, node_status, service, task, task_status};
 use crate::discovery::registry_logins::with_origin;
 use crate::store::Change;
+use crate::world::port;
 
 /// Returns the stored form of an object, which must decode to the same object.
 fn stored<T: Serialize + DeserializeOwned + PartialEq + Debug>(object: &T) -> Value {
@@ -308,6 +310,14 @@ fn earlier_replicas_are_an_extension_of_their_service() {
     let mut recorded = service();
     recorded.had_several_replicas = true;
     assert_eq!(extensions(&recorded, in_revisions), json!({"had-several-replicas": "true"}));
+}
+
+#[test]
+fn private_ports_are_an_extension_of_their_service() {
+    let mut recorded = service();
+    recorded.private_ports.insert(PrivatePort::of(&port("15432:5432")));
+    let text = r#"[{"protocol":"Tcp","target_port":5432,"published_port":15432}]"#;
+    assert_eq!(extensions(&recorded, in_revisions), json!({"private-ports": text}));
 }
 
 /// Reads an object with further fields, and checks that it can be stored again without them.

@@ -266,6 +266,7 @@ pub(super) fn service() -> Service {
         served: Default::default(),
         constraints_before_move: Vec::new(),
         had_several_replicas: false,
+        private_ports: Default::default(),
         extensions: Default::default(),
         images: Default::default(),
         endpoint: Some(service_endpoint()),

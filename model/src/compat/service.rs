@@ -16,6 +16,7 @@ const IMAGES: &str = "swarmnet.images=";
 const SERVED: &str = "served";
 const CONSTRAINTS_BEFORE_MOVE: &str = "constraints-before-move";
 const HAD_SEVERAL_REPLICAS: &str = "had-several-replicas";
+const PRIVATE_PORTS: &str = "private-ports";
 
 impl Serialize for Service {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -31,6 +32,7 @@ impl Serialize for Service {
         put_json(&mut stored.extensions, SERVED, &self.served)?;
         put_json(&mut stored.extensions, CONSTRAINTS_BEFORE_MOVE, &self.constraints_before_move)?;
         put_json(&mut stored.extensions, HAD_SEVERAL_REPLICAS, &self.had_several_replicas)?;
+        put_json(&mut stored.extensions, PRIVATE_PORTS, &self.private_ports)?;
         Self::serialize(&stored, serializer)
     }
 }
@@ -61,6 +63,7 @@ impl<'de> Deserialize<'de> for Service {
             &mut service.constraints_before_move,
         );
         read_json(&mut service.extensions, HAD_SEVERAL_REPLICAS, &mut service.had_several_replicas);
+        read_json(&mut service.extensions, PRIVATE_PORTS, &mut service.private_ports);
         Ok(service)
     }
 }

@@ -1,17 +1,20 @@
 //! Pure: what a node observes about the programs in its tasks. The leader draws the conclusions.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::flows::Flow;
-use crate::TaskId;
+use crate::{NodePort, TaskId};
 
 /// Longest list of each kind from one node.
 pub const FACTS_MAX: usize = 30;
 /// Time for which a failed call or lookup counts as a present problem.
 pub const RECENT: Duration = Duration::from_secs(30);
+/// The same for a refused client of a private port. Its owner often needs some minutes to notice.
+pub const RECENT_FOR_CLIENTS: Duration = Duration::from_secs(600);
 const TEXT_LENGTH_MAX: usize = 200;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +26,8 @@ pub struct ApplicationFacts {
     /// Recent calls that a policy has denied, or that have met a closed port.
     pub failed_calls: Vec<Flow>,
     pub refusals: Vec<Refusal>,
+    /// Private ports that have recently refused a client.
+    pub refusing_ports: BTreeSet<NodePort>,
     /// Packets for services without a running task, during the check.
     pub unserved_packets: u64,
 }
@@ -73,6 +78,7 @@ impl ApplicationFacts {
         self.outputs.truncate(FACTS_MAX);
         self.failed_lookups.truncate(FACTS_MAX);
         self.refusals.truncate(FACTS_MAX);
+        self.refusing_ports = self.refusing_ports.iter().copied().take(FACTS_MAX).collect();
         self.failed_calls.retain(|flow| flow.id.is_printable());
         self.failed_calls.truncate(FACTS_MAX);
         for closed in &mut self.closed_ports {

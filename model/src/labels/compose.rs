@@ -6,6 +6,8 @@ use super::Labels;
 pub const PREFIX: &str = "compose.swarmnet.";
 /// Label of a service, with the names in `swarmnet.after` that come from `depends_on`.
 pub const DEPENDS_ON: &str = "compose.swarmnet.depends-on";
+/// Label of every service, with a digest of its container's settings. For a job, the digest covers the whole stack.
+pub const DIGEST: &str = "compose.swarmnet.digest";
 /// Label of a container, which a deploy increases to start a service that has ended.
 pub const START: &str = "compose.swarmnet.start";
 /// Label of a container, with a name that resolves to the container itself, as its host name does.

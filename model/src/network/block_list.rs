@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::LazyLock;
 
 use ipnetwork::IpNetwork;
 
+use super::private_ports::PRIVATE_RANGES;
 use crate::labels::value::{check_prefix_length, prefix};
 use crate::spelling;
 
@@ -15,18 +15,6 @@ const WORD_MAX: usize = 60;
 const MAPPED_BITS: u8 = 96;
 /// Shortest prefix length whose netmask is recognized.
 const NETMASK_BITS_MIN: u32 = 8;
-/// Private, shared (as in Tailscale), loopback and link-local ranges.
-const PRIVATE: [&str; 9] = [
-    "10.0.0.0/8",
-    "100.64.0.0/10",
-    "127.0.0.0/8",
-    "169.254.0.0/16",
-    "172.16.0.0/12",
-    "192.168.0.0/16",
-    "::1/128",
-    "fc00::/7",
-    "fe80::/10",
-];
 
 /// Where a text comes from.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -101,9 +89,7 @@ fn is_netmask(bits: u32) -> bool {
 
 /// True if the prefix has a private address.
 pub(super) fn has_private(prefix: IpNetwork) -> bool {
-    static RANGES: LazyLock<[IpNetwork; PRIVATE.len()]> =
-        LazyLock::new(|| PRIVATE.map(|range| range.parse().expect("a constant prefix")));
-    RANGES.iter().any(|range| range.contains(prefix.ip()) || prefix.contains(range.ip()))
+    PRIVATE_RANGES.iter().any(|range| range.contains(prefix.ip()) || prefix.contains(range.ip()))
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ pub mod node_port;
 pub mod port;
 pub mod port_addresses;
 pub mod predefined;
+pub mod private_ports;
 pub mod publish;
 pub mod vni;
 

@@ -7,6 +7,7 @@ use ipnetwork::IpNetwork;
 use serde::{Deserialize, Serialize};
 
 use super::port_addresses;
+use super::private_ports::{PRIVATE_RANGES, PrivatePorts};
 use crate::labels::ServiceOptions;
 use crate::labels::port_addresses::AddressesByPort;
 use crate::labels::value::{NOBODY, is_everybody};
@@ -20,6 +21,8 @@ pub struct PublishRules {
     /// Allowed clients; empty: every client.
     pub allow: Vec<IpNetwork>,
     pub deny: Vec<IpNetwork>,
+    /// Ports that admit only private clients and nodes. A service with an allow list has none.
+    pub private_ports: PrivatePorts,
     /// Node addresses that serve the ports; empty: every address.
     pub addresses: Vec<IpNetwork>,
     /// Replaces `addresses` for single ports.
@@ -36,6 +39,7 @@ impl PublishRules {
         Self {
             allow: allow.unwrap_or_default(),
             deny: options.publish_deny.clone().unwrap_or_default(),
+            private_ports: PrivatePorts::new(),
             addresses: options.publish_address.clone().unwrap_or_default(),
             port_addresses: options.port_addresses.clone(),
             prefer: options.publish_prefer.clone(),
@@ -60,6 +64,7 @@ impl PublishRules {
 }
 
 /// Rules in a sent or stored view. A rule with only IPv6 prefixes has [`NOBODY`] in its IPv4 list.
+/// With private ports, the allow list has the private ranges, so that an agent that ignores these ports opens none.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct RulesDocument {
@@ -68,6 +73,8 @@ struct RulesDocument {
     allow6: Vec<IpNetwork>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     deny: Vec<IpNetwork>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    private_ports: PrivatePorts,
     addresses: Vec<IpNetwork>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     addresses6: Vec<IpNetwork>,
@@ -96,12 +103,14 @@ impl From<PublishRules> for RulesDocument {
         let PublishRules {
             allow,
             deny,
+            private_ports,
             mut addresses,
             port_addresses,
             prefer,
             sticky,
             mut floating,
         } = rules;
+        let allow = if private_ports.is_empty() { allow } else { PRIVATE_RANGES.to_vec() };
         let by_port = (!port_addresses.is_empty()).then(|| AddressesDocument {
             addresses: std::mem::replace(&mut addresses, vec![NOBODY]),
             port_addresses,
@@ -117,6 +126,7 @@ impl From<PublishRules> for RulesDocument {
             allow,
             allow6,
             deny,
+            private_ports,
             addresses,
             addresses6,
             prefer_local,
@@ -134,6 +144,7 @@ impl From<RulesDocument> for PublishRules {
             allow,
             allow6,
             deny,
+            private_ports,
             addresses,
             addresses6,
             prefer_local,
@@ -145,11 +156,12 @@ impl From<RulesDocument> for PublishRules {
         let [allow, addresses] = [(allow, allow6), (addresses, addresses6)].map(|(four, six)| {
             if four == [NOBODY] && !six.is_empty() { six } else { [four, six].concat() }
         });
+        let allow = if private_ports.is_empty() { allow } else { Vec::new() };
         let prefer = prefer_zone.map(Locality::Zone).or(prefer_local.then_some(Locality::Local));
         let for_all_ports = AddressesDocument { addresses, floating, ..Default::default() };
         let AddressesDocument { addresses, port_addresses, floating } =
             by_port.unwrap_or(for_all_ports);
-        Self { allow, deny, addresses, port_addresses, prefer, sticky, floating }
+        Self { allow, deny, private_ports, addresses, port_addresses, prefer, sticky, floating }
     }
 }
 
@@ -189,6 +201,7 @@ mod tests {
     use super::*;
     use crate::labels::*;
     use crate::limits::PREFIXES_PER_RULE_MAX;
+    use crate::network::private_ports::PrivatePort;
     use crate::protocol::Protocol;
 
     fn read(label: &str, text: &str) -> Result<PublishRules, String> {
@@ -285,5 +298,16 @@ mod tests {
         document.as_object_mut().unwrap().remove("by_port");
         let older: PublishRules = serde_json::from_value(document).unwrap();
         assert_eq!(older, PublishRules { addresses: vec![NOBODY], ..PublishRules::default() });
+    }
+
+    #[test]
+    fn an_older_agent_serves_a_service_with_a_database_port_only_to_private_clients() {
+        let port = PrivatePort { protocol: Protocol::Tcp, target_port: 5432, published_port: 0 };
+        let rules = PublishRules { private_ports: [port].into(), ..PublishRules::default() };
+        let mut document = serde_json::to_value(&rules).unwrap();
+        assert_eq!(serde_json::from_value::<PublishRules>(document.clone()).unwrap(), rules);
+        document.as_object_mut().unwrap().remove("private_ports");
+        let older: PublishRules = serde_json::from_value(document).unwrap();
+        assert_eq!(older.allow, *PRIVATE_RANGES);
     }
 }

@@ -18,6 +18,7 @@ use crate::extensions::Extensions;
 use crate::id::{NodeId, ServiceId};
 use crate::labels::{ServiceLabels, ServiceOptions};
 use crate::network::endpoint::{EndpointSpec, ServiceEndpoint};
+use crate::network::private_ports::PrivatePorts;
 use crate::object_version::Version;
 use crate::secrets::file_object::{FileRevisions, Revisions};
 use crate::service::registry::RegistryAccess;
@@ -59,6 +60,8 @@ impl ServiceSpec {
 
 /// Label with the stack of a service or network.
 pub const STACK_LABEL: &str = "com.docker.stack.namespace";
+/// Label in which `docker stack deploy` notes the image of the stack file.
+pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 /// Label of a task's container with the name of its service.
 pub const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
 
@@ -133,6 +136,9 @@ pub struct Service {
     /// True if an earlier version had several replicas; see `model/src/rules/scale_up.rs`.
     #[serde(default, skip_serializing)]
     pub had_several_replicas: bool,
+    /// Database ports that `docker stack deploy` has published; see `model/src/rules/private_ports.rs`.
+    #[serde(default, skip_serializing)]
+    pub private_ports: PrivatePorts,
     #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
@@ -160,6 +166,7 @@ impl Service {
             served: ServedVersions::default(),
             constraints_before_move: Vec::new(),
             had_several_replicas: false,
+            private_ports: PrivatePorts::new(),
             extensions: Extensions::new(),
         }
     }

@@ -12,6 +12,7 @@ pub(crate) mod locality;
 pub(crate) mod neighbours;
 pub(crate) mod paths;
 pub(crate) mod port_updates;
+pub(crate) mod private_ports;
 pub(crate) mod publish;
 pub(crate) mod uplinks;
 
@@ -37,6 +38,7 @@ pub(crate) const CASES: &[Case] = &[
     full("ipv6_containers_reach_the_outside_on_request", Shared(ipv6::containers_reach_the_outside_on_request)),
     full("labels_say_who_may_reach_a_port", Shared(publish::labels_say_who_may_reach_a_port)),
     full("labels_say_where_a_port_answers", Shared(publish::labels_say_where_a_port_answers)),
+    full("private_ports_keep_a_database_from_the_internet", Destructive(private_ports::keep_a_database_from_the_internet)),
     full("bans_hold_at_every_entry_node", Destructive(bans::hold_at_every_entry_node)),
     full("bans_have_lists_aliases_and_a_setting", Destructive(bans::have_lists_aliases_and_a_setting)),
     full("bans_hold_with_a_failing_disk", Destructive(bans::hold_with_a_failing_disk)),

@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{Be32, EpKey, IFACE_GW, SVC_USED, VNI_HOST};
+use swarmnet_ebpf::abi::{Be32, EpKey, IFACE_GW, SVC_USED, VNI_HOST, VNI_MESH_FWD};
 use swarmnet_ebpf::map::{Eps, Ifaces, MapError, Maps, Svc, SvcStats, TrafficMap};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
+
+use super::refusals::has_refused_client;
 
 /// Time from a new view to the sweep, in which removed containers usually end.
 const DELAY: Duration = Duration::from_secs(5);
@@ -60,6 +62,8 @@ fn sweep_traffic(maps: &Maps) -> Result<(), MapError> {
     for (key, counted) in traffic {
         let is_obsolete = if key.vni == VNI_HOST {
             !gateways.contains(&key.src)
+        } else if key.vni == VNI_MESH_FWD {
+            !has_refused_client(&counted)
         } else if let Some(subnet) = subnets.get(&key.vni) {
             // Drops on the way to an unused address explain a fault of their sender.
             is_unused(maps, key.vni, *subnet, key.src)?

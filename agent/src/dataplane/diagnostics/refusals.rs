@@ -1,14 +1,16 @@
-//! Reads which connections of this node's tasks were refused recently, for `swarmnet status`.
+//! Reads which connections of this node's tasks and clients were refused recently, for `swarmnet status`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_ebpf::abi::{DROP_ENDPOINT_GONE, DROP_VIP_NO_BACKEND, MESH_SELF, VNI_HOST};
+use swarmnet_ebpf::abi::{
+    DROP_ENDPOINT_GONE, DROP_VIP_NO_BACKEND, MESH_SELF, Traffic, VNI_HOST, VNI_MESH_FWD,
+};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Maps, TrafficMap};
-use swarmnet_model::NodeView;
-use swarmnet_model::diagnostics::applications::{RECENT, Refusal};
+use swarmnet_model::diagnostics::applications::{RECENT, RECENT_FOR_CLIENTS, Refusal};
 use swarmnet_model::view::{network, tasks};
+use swarmnet_model::{NodePort, NodeView, Protocol};
 
 use crate::endpoint_journal::EndpointJournal;
 
@@ -47,4 +49,21 @@ pub(crate) fn recent(maps: &Maps, view: &NodeView, journal: &EndpointJournal) ->
     }
     refusals.sort_by_key(|refusal| (refusal.called.is_some(), Reverse(refusal.count)));
     refusals
+}
+
+/// Returns the private ports that have refused a client. `add_private_refusal` in `count.h` writes these entries.
+pub(crate) fn refusing_ports(maps: &Maps) -> BTreeSet<NodePort> {
+    let entries = maps.entries::<TrafficMap>().unwrap_or_default().into_iter();
+    entries
+        .filter(|(key, counted)| key.vni == VNI_MESH_FWD && has_refused_client(counted))
+        .filter_map(|(key, _)| {
+            let protocol = Protocol::from_number(key.src.addr().to_bits().try_into().ok()?)?;
+            Some(NodePort { port: key.dst.addr().to_bits().try_into().ok()?, protocol })
+        })
+        .collect()
+}
+
+/// True while the counters of a private port show a present problem.
+pub(super) fn has_refused_client(counted: &Traffic) -> bool {
+    u64::from(now_s().saturating_sub(counted.refused_at)) < RECENT_FOR_CLIENTS.as_secs()
 }

@@ -15,6 +15,7 @@ use swarmnet_ebpf::abi::{
 use swarmnet_ebpf::foreign::Obstacle;
 use swarmnet_ebpf::map::MapId;
 use swarmnet_ebpf::program::Hook;
+use swarmnet_model::network::private_ports::{PRIVATE_RANGES, is_private};
 use swarmnet_model::network::publish::{PublishRules, in_both};
 use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
@@ -188,6 +189,7 @@ fn forwards_ipv6(inputs: &Inputs) -> bool {
 pub fn needs_routes6(inputs: &Inputs) -> bool {
     let lists = inputs.services().map(|it| &it.publish.allow).chain([&inputs.node_rules.allow]);
     lists.flatten().any(IpNetwork::is_ipv6)
+        || inputs.services().any(|service| !service.publish.private_ports.is_empty())
 }
 
 /// True for a bridge of this host's own containers and machines, which leads to no node.
@@ -318,15 +320,12 @@ fn add_port(
             1,
         );
     }
-    if let Some(clients) = in_both(&rules.allow, &inputs.node_rules.allow) {
-        flags |= abi::PORT_ALLOWLIST;
-        for prefix in clients {
-            match prefix {
-                IpNetwork::V4(prefix) => state.clients.insert(client_key(service_index, prefix), 1),
-                IpNetwork::V6(prefix) => state.clients6.insert(ipv6::key(service_index, prefix), 1),
-            };
-        }
-    }
+    flags |= if is_private(&rules.private_ports, port) {
+        abi::PORT_PRIVATE
+            | add_allow_list(inputs, state, abi::LIST_PRIVATE, &private_clients(inputs))
+    } else {
+        add_allow_list(inputs, state, service_index, &rules.allow)
+    };
     let value = Port { service_index, target_port: Be16::new(port.target_port), flags };
     let id = (port.protocol.number(), port.published_port);
     // Reserved even if a program of the host has the port: the program must find it free when it
@@ -355,6 +354,27 @@ fn add_port(
             state.ports.insert(key(Be32::new(abi::MESH_SELF)), value);
         }
     }
+}
+
+/// Adds those of the allowed clients that this node serves, and returns the flags of a port with this list.
+fn add_allow_list(inputs: &Inputs, state: &mut State, list: u32, allowed: &[IpNetwork]) -> u16 {
+    let Some(clients) = in_both(allowed, &inputs.node_rules.allow) else { return 0 };
+    for prefix in clients {
+        match prefix {
+            IpNetwork::V4(prefix) => state.clients.insert(client_key(list, prefix), 1),
+            IpNetwork::V6(prefix) => state.clients6.insert(ipv6::key(list, prefix), 1),
+        };
+    }
+    abi::PORT_ALLOWLIST
+}
+
+/// Returns the private ranges and the other addresses of all nodes. This node's tasks call from `node_addr`, which
+/// may be an alias.
+fn private_clients(inputs: &Inputs) -> Vec<IpNetwork> {
+    let peers = inputs.peers().flat_map(|peer| peer.own_addresses.iter().chain([&peer.addr]));
+    let nodes = peers.copied().chain(inputs.node_addr().map(IpAddr::V4));
+    let public = nodes.filter(|node| !PRIVATE_RANGES.iter().any(|range| range.contains(*node)));
+    public.map(IpNetwork::from).chain(*PRIVATE_RANGES).collect()
 }
 
 fn client_key(service_index: u32, clients: Ipv4Network) -> AllowKey {
@@ -413,7 +433,57 @@ fn target(inputs: &Inputs, gateway: &Endpoint, link: &Link) -> MeshTarget {
 mod tests {
     use std::sync::Arc;
 
+    use swarmnet_model::network::private_ports::PrivatePort;
+    use swarmnet_model::view::Peer;
+    use swarmnet_model::{Item, Protocol, testing};
+
     use super::*;
+    use crate::dataplane::ingress::plan::prefix;
+
+    /// Returns the flags of the private port 5432 and of port 80 of one service, and the IPv4 clients by list.
+    fn with_database(node_allows: &[&str]) -> (Vec<u16>, Vec<(u32, String)>) {
+        let mut inputs = Inputs::empty();
+        let peer = Peer { addr: [198, 51, 100, 2].into(), ..testing::peer("other", 2) };
+        inputs.view = Arc::new(testing::view([Item::Peer(peer)]));
+        Arc::make_mut(&mut inputs.node_rules).allow =
+            node_allows.iter().map(|clients| clients.parse().unwrap()).collect();
+        let ports = [5432, 80].map(|number| PublishedPort {
+            name: String::new(),
+            protocol: Protocol::Tcp,
+            target_port: number,
+            published_port: number,
+            mode: PublishMode::Ingress,
+        });
+        let private_ports = [PrivatePort::of(&ports[0])].into();
+        let rules = PublishRules { private_ports, ..PublishRules::default() };
+        let mut state = State::default();
+        let mut flags = Vec::new();
+        for port in &ports {
+            add_port(&inputs, &mut state, 7, port, &rules);
+            let mut entries = state.ports.values();
+            let entry = entries.find(|entry| entry.target_port.port() == port.target_port);
+            flags.push(entry.unwrap().flags);
+        }
+        let mut clients: Vec<_> =
+            state.clients.keys().map(|key| (key.service_index, prefix(key))).collect();
+        clients.sort();
+        (flags, clients)
+    }
+
+    #[test]
+    fn a_private_port_has_its_own_allow_list() {
+        let private = abi::PORT_PRIVATE | abi::PORT_ALLOWLIST;
+        let (flags, clients) = with_database(&[]);
+        assert_eq!(flags, [private, 0]);
+        assert!(clients.contains(&(abi::LIST_PRIVATE, "100.64.0.0/10".to_owned())));
+        assert!(clients.contains(&(abi::LIST_PRIVATE, "198.51.100.2/32".to_owned())), "a node");
+
+        let (flags, clients) = with_database(&["10.1.0.0/16", "203.0.113.0/24"]);
+        assert_eq!(flags, [private, abi::PORT_ALLOWLIST]);
+        let expected =
+            [(7, "10.1.0.0/16"), (7, "203.0.113.0/24"), (abi::LIST_PRIVATE, "10.1.0.0/16")];
+        assert_eq!(clients, expected.map(|(list, clients)| (list, clients.to_owned())));
+    }
 
     fn addresses_with_routes(routes: &[String]) -> Vec<String> {
         let mut inputs = Inputs::empty();

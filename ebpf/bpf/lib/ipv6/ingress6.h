@@ -6,6 +6,7 @@
 #ifndef SWN_INGRESS6_H
 #define SWN_INGRESS6_H
 
+#include "lib/admission.h"
 #include "lib/floating/address.h"
 #include "lib/input_rules.h"
 #include "lib/ipv6/listeners.h"
@@ -20,13 +21,13 @@ static __always_inline int is_client6(const struct addr6 *addr)
 }
 
 /*
- * True if the client is in the service's allow list, and the best route to the client leads through
+ * True if the client is in the allow list, and the best route to the client leads through
  * the device of the packet: an address may be forged. The kernel answers no questions about routes on
  * a host that does not forward IPv6, so the agent keeps a copy of them. `ifindex` 0 stands for any device.
  */
-static __noinline int client6_allowed(__u32 service_index, __u32 ifindex, const struct addr6 *client)
+static __noinline int client6_allowed(__u32 list, __u32 ifindex, const struct addr6 *client)
 {
-	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX, .owner = service_index, .addr = *client };
+	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX, .owner = list, .addr = *client };
 	__u32 *best, *here;
 
 	if (!bpf_map_lookup_elem(&allow_src6, &k))
@@ -127,8 +128,11 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 		DROP(DROP_BANNED);
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
 	if (port->flags & PORT_ALLOWLIST &&
-	    !client6_allowed(port->service_index, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
-		count_drop(skb, DROP_NOT_ALLOWED);
+	    !client6_allowed(allow_list_of(port->service_index, port->flags),
+			     has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
+		if (port->flags & PORT_PRIVATE)
+			add_private_refusal(k.proto, bpf_ntohs(k.dport));
+		count_drop(skb, not_allowed(port->flags));
 		return PASS_ON;
 	}
 	rc = claim_client6(&k, ends) ?: add_ether(skb, l3) ?: packet_to_ipv4(skb, p, &k);

@@ -8,6 +8,7 @@ mod jobs;
 pub(crate) mod leader;
 mod networks;
 mod placement;
+mod private_ports;
 mod restarts;
 mod restrictions;
 mod task_states;

@@ -15,8 +15,6 @@ use crate::convert::values::literal;
 use crate::observed::Observed;
 use crate::observed::deployed::DeployedService;
 
-/// Label of a service, with a digest of its container's settings. For a job, the digest covers the whole stack.
-pub(super) const DIGEST_LABEL: &str = "compose.swarmnet.digest";
 const DIGEST_BYTES: usize = 8;
 const DEFAULT_REPLICAS: u64 = 1;
 
@@ -82,12 +80,12 @@ pub(super) fn mark(
         let runs_at_deploy =
             given.is_job() && !given.deploy.labels.contains_key(labels::SCHEDULE.name);
         let digest = if runs_at_deploy { &stack_digest } else { &digests[key] };
-        *entry(service, &["deploy", "labels", DIGEST_LABEL]) = json!(digest);
+        *entry(service, &["deploy", "labels", compose::DIGEST]) = json!(digest);
         let Some(deployed) = observed.deployed(key) else {
             changes.insert(key.clone(), Change::Create);
             continue;
         };
-        let is_same = deployed.label(DIGEST_LABEL).map(|noted| noted == digest);
+        let is_same = deployed.label(compose::DIGEST).map(|noted| noted == digest);
         let has_ended = !given.is_job() && has_ended(deployed, observed);
         let starts = deployed
             .container()

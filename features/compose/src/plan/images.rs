@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use swarmnet_docker_client::inventory::ImageFacts;
 use swarmnet_model::moment;
+use swarmnet_model::service::STACK_IMAGE_LABEL;
 use swarmnet_model::service::image_name::{
     BUILT_IMAGES, base_name, canonical, digest_for, is_immutable, registry, without_digest,
 };
@@ -33,8 +34,6 @@ const CREATED_LABEL: &str = "compose.swarmnet.image-created";
 const CONTENT_LABEL: &str = "compose.swarmnet.image-content";
 /// Label of a container, which changes when its tag is pushed again.
 const PUSH_LABEL: &str = "compose.swarmnet.pushed";
-/// Label in which `docker stack deploy` notes the image of the stack file.
-const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 const TAG_DIGITS: usize = 16;
 
 pub(crate) struct Choice<'o> {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize as _;
 use serde_json::Value;
+use swarmnet_model::labels::compose;
 use swarmnet_model::secrets::file_object::is_revision_label;
 use swarmnet_model::service::image_name::{canonical, without_digest};
 
 use super::Plan;
-use super::changes::{DIGEST_LABEL, scheduling_differences};
+use super::changes::scheduling_differences;
 use crate::convert::document::{entry, take};
 use crate::convert::service_name;
 use crate::observed::deployed::DeployedService;
@@ -29,7 +30,7 @@ pub(crate) fn differences(plan: &Plan, submitted: &Listed, present: &Listed) -> 
         let image = &service.container().image;
         let skipped = plan.skipped_jobs.iter().find(|job| job.key == *key);
         let definition = skipped.map_or(&plan.stack["services"][key], |job| &job.service);
-        let digest = definition["deploy"]["labels"][DIGEST_LABEL].as_str();
+        let digest = definition["deploy"]["labels"][compose::DIGEST].as_str();
         let is_untouched = submitted.get(&name).map(settings) == Some(settings(listed));
         // The docker CLI may add a digest to a tag.
         let names = [image.as_str(), without_digest(image)].map(canonical);
@@ -39,7 +40,7 @@ pub(crate) fn differences(plan: &Plan, submitted: &Listed, present: &Listed) -> 
             differences.push(format!("{name} has the image {image}"));
         } else if is_submitted && !scheduling_differences(wanted, &service).is_empty() {
             differences.push(format!("{name} has other replicas or constraints"));
-        } else if service.label(DIGEST_LABEL) != digest || !is_untouched {
+        } else if service.label(compose::DIGEST) != digest || !is_untouched {
             differences.push(format!("{name} has other settings"));
         }
     }

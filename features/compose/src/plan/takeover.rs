@@ -7,10 +7,10 @@ use serde_json::json;
 use swarmnet_docker_client::inventory::{
     Container, NodeInventory, Owner, REPLACES_LABEL, Replaced, ReplacedKind,
 };
+use swarmnet_model::labels::compose;
 use swarmnet_model::name::short_list;
 use swarmnet_model::service::image_name::canonical;
 
-use super::changes::DIGEST_LABEL;
 use super::data::is_shared;
 use super::pulls::Fetch;
 use crate::convert::Conversion;
@@ -196,7 +196,7 @@ fn check_origin(
 /// Until a deploy has looked at all nodes once, any of them may have a container with data of the project.
 fn check_answer(node: &NodeInventory, observed: &Observed, report: &mut Report) {
     let has_looked = observed.is_deployed()
-        && observed.stack().all(|service| service.label(DIGEST_LABEL).is_some());
+        && observed.stack().all(|service| service.label(compose::DIGEST).is_some());
     let path = format!("node {}", node.hostname);
     match &node.error {
         Some(error) if !has_looked => {

@@ -55,6 +55,7 @@ impl TableWriter<'_> {
         changed.served = service.served;
         changed.constraints_before_move = service.constraints_before_move.clone();
         changed.had_several_replicas = service.had_several_replicas;
+        changed.private_ports = service.private_ports.clone();
         changed.extensions = service.extensions.clone();
         changed.registry = service.registry.clone();
         changed.update_status = service.update_status.clone();
