@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use async_trait::async_trait;
 use futures::stream::{self, BoxStream};
+use swarmnet_agent::dataplane::inputs::node_rules::NodeRules;
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_engine_api::LocalNode;
@@ -73,6 +74,10 @@ impl Host for ThisHost {
 
     fn firewall_mode(&self) -> FirewallMode {
         firewall_mode::of(&self.config)
+    }
+
+    fn node_rules(&self) -> NodeRules {
+        NodeRules { firewall: self.firewall_mode(), ..self.config.node_rules.clone() }
     }
 
     fn engine_keeps_docker_socket(&self) -> anyhow::Result<bool> {

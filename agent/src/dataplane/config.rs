@@ -7,7 +7,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_model::Timestamp;
 use tokio::net::UnixListener;
 
-use super::bans::BanFile;
+use super::bans::{self, BanFile};
 use crate::dataplane::inputs::node_rules::NodeRules;
 use crate::dataplane::kernel::loader::{Attach, Loader};
 use crate::dns;
@@ -50,7 +50,7 @@ impl DataPlaneConfig {
             loader: Loader {
                 bpffs: self.bpffs.clone(),
                 attach: self.attach,
-                bans: BanFile { path: self.state_dir.join("bans.json"), clock: self.clock },
+                bans: BanFile { path: self.state_dir.join(bans::DEFAULT_FILE), clock: self.clock },
                 max_connections: self.node_rules.max_connections,
             },
             cgroup2: self.cgroup2.clone(),

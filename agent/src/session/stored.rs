@@ -35,7 +35,7 @@ const WRITE_DELAY: Duration = Duration::from_millis(500);
 const WRITE_SHARE: u32 = 20;
 /// Longest delay, for a busy disk: a daemon that is killed goes on from the stored files, and with old
 /// ones gives outdated DNS answers until a manager answers.
-const WRITE_DELAY_MAX: Duration = Duration::from_secs(2);
+pub const WRITE_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// Error of a file of the local state.
 #[derive(Debug, thiserror::Error)]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ipnetwork::Ipv4Network;
+use swarmnet_agent::dataplane::inputs::node_rules::NodeRules;
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
 use swarmnet_docker_client::ApiFailure;
 use swarmnet_engine_api::LocalNode;
@@ -35,8 +36,10 @@ pub struct Settings {
 
 /// Options of `swarmnet migrate`.
 pub struct MigrationOptions {
-    /// Only report what cannot migrate.
+    /// Only report the blockers.
     pub check: bool,
+    /// Go back although ports open, or policies end.
+    pub drop_restrictions: bool,
     /// Host names or ids of the nodes that the migration does not wait for.
     pub without: Vec<String>,
     /// Do not ask for confirmation.
@@ -61,6 +64,8 @@ pub trait Host: Send + Sync {
     /// True if `daemon.json` enables live-restore, whether or not the engine has read it.
     fn is_live_restore_configured(&self) -> bool;
     fn firewall_mode(&self) -> FirewallMode;
+    /// Returns the node's options for published ports.
+    fn node_rules(&self) -> NodeRules;
 
     /// True if the user has chosen to leave the Docker socket to the engine.
     fn engine_keeps_docker_socket(&self) -> anyhow::Result<bool>;

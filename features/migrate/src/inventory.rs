@@ -71,6 +71,14 @@ impl Verdict {
 }
 
 impl Inventory {
+    /// Returns the ports of the routing mesh, each with its service.
+    pub(super) fn mesh_ports(&self) -> impl Iterator<Item = (u16, String)> {
+        let is_container =
+            |owner: &str| self.containers.iter().any(|container| container.name == owner);
+        let ports = self.ports.iter().filter(move |(_, owner)| !is_container(owner));
+        ports.map(|(address, service)| (address.port(), service.clone()))
+    }
+
     /// Returns the anonymous volumes by the name of their task. An empty one may get files at the stop.
     pub fn anonymous_volumes(&self) -> BTreeMap<String, AnonymousVolumes> {
         let of_task = |task: &Container| {

@@ -41,6 +41,7 @@ mod query;
 mod record;
 pub mod replicas;
 mod restart;
+mod restrictions;
 mod standalone_containers;
 mod survey;
 mod swarmkit;

@@ -8,12 +8,15 @@ use super::common::path;
 
 #[derive(Args, Debug)]
 pub(crate) struct MigrateArgs {
-    /// Report what cannot be migrated, without making changes
-    #[arg(long, group = "mode")]
+    /// Report what cannot be migrated, or with --back which ports would open, without making changes
+    #[arg(long, conflicts_with = "forget")]
     pub(crate) check: bool,
     /// Cancel the preparation, or return a migrated node to Docker Swarm; repeat to verify the rollback
     #[arg(long, group = "mode")]
     pub(crate) back: bool,
+    /// Return to Docker Swarm although it opens ports, or ends network policies
+    #[arg(long, requires = "back", conflicts_with_all = ["check", "forget"])]
+    pub(crate) drop_restrictions: bool,
     /// Delete this node's copy of the old swarm after migrating; prevents rollback
     #[arg(long, group = "mode")]
     pub(crate) forget: bool,

@@ -31,8 +31,12 @@ pub(super) fn run(args: &MigrateArgs) -> anyhow::Result<()> {
     }
     let runtime = super::api::runtime()?;
     let settings = Settings::from(&config);
-    let options =
-        MigrationOptions { check: args.check, without: args.without.clone(), yes: args.yes };
+    let options = MigrationOptions {
+        check: args.check,
+        drop_restrictions: args.drop_restrictions,
+        without: args.without.clone(),
+        yes: args.yes,
+    };
     match (args.back, args.forget) {
         (true, _) => runtime.block_on(back::go_back(&settings, &options)),
         (_, true) => back::forget(&settings, &options),

@@ -44,7 +44,35 @@ pub(crate) fn opens_no_closed_port(engine: Engine) {
     let serves = |host| swarm.0.sh("client", &format!("curl -sfm 2 {host}:8080")).ok();
     wait_for("the mesh port on the node without a rule for it", || serves("node01"));
     assert!(!serves("master") && !serves("node02"));
+    the_way_back_names_the_ports_that_it_would_open(swarm);
     swarm.0.stop();
+}
+
+fn the_way_back_names_the_ports_that_it_would_open(swarm: &DockerSwarm) {
+    let refusal = |host| {
+        let ran = swarm.try_line(host, "swarmnet migrate --back --yes");
+        assert!(!ran.ok(), "{}", ran.text());
+        assert_contains(&ran.stderr, "swarmnet migrate --back --drop-restrictions");
+        ran.stdout
+    };
+    assert_contains(&swarm.line("node01", "swarmnet migrate --back --check"), "✓");
+    swarm.line("node01", "iptables -I INPUT -p tcp --dport 8080 -j DROP");
+    assert_contains(&refusal("node01"), "✗ Docker Swarm would open port 8080/tcp of service web");
+
+    let labels = format!(
+        "--label-add swarmnet.publish.allow={CLIENT} --label-add swarmnet.policy.allow=none"
+    );
+    swarm.line("master", &format!("docker service update --detach {labels} db"));
+    let of_another_node =
+        "port 5432/tcp of service db: it ignores the label swarmnet.publish.allow";
+    let said = refusal("master");
+    assert_contains(&said, of_another_node);
+    assert_contains(&said, "would not enforce the network policy of db");
+    swarm.await_migrated();
+
+    let said = swarm.line("master", "swarmnet migrate --back --yes --drop-restrictions");
+    assert_contains(&said, of_another_node);
+    assert_contains(&said, "restart the Docker Engine");
 }
 
 /// Engines from 29.8 on have no chain `DOCKER-INGRESS`, and on a kernel without IPVS no engine fills it.

@@ -7,7 +7,7 @@ mod files;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -32,6 +32,8 @@ use crate::dataplane::resets::causes::Causes;
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
 
+/// File of the default list, in the state directory.
+pub(super) const DEFAULT_FILE: &str = "bans.json";
 const STORE_AGAIN: Duration = Duration::from_secs(2);
 /// Prefix length of a single alias.
 const ALIAS_BITS: u8 = 32;
@@ -92,6 +94,13 @@ impl BanFile {
         let version = maps.get::<map::Unbanned>(&BANS_VERSION)?.unwrap_or_default();
         maps.set::<map::Unbanned>(&BANS_VERSION, &(version + u64::from(!desired.is_empty())))
     }
+}
+
+/// True if the files have a ban that has not ended, or cannot be read.
+pub fn are_stored(state_dir: &Path, now: Timestamp) -> bool {
+    let (lists, damaged) = files::read(&state_dir.join(DEFAULT_FILE));
+    let now = now.since(Timestamp(0)).as_secs();
+    !damaged.is_empty() || lists.values().flat_map(BTreeMap::values).any(|end| *end > now)
 }
 
 fn entries(lists: &BanLists) -> Entries {

@@ -17,6 +17,7 @@ use crate::inventory::Verdict;
 use crate::plan::{MigrationCommand, Stage};
 use crate::record::MigrationFolder;
 use crate::replicas::Replicas;
+use crate::restrictions::Restrictions;
 
 /// Time for the first check. Tasks start only when the user has brought the other nodes back.
 const FIRST_CHECK: Duration = Duration::from_secs(20);
@@ -26,6 +27,13 @@ const AS_BEFORE: &str =
 pub async fn go_back(config: &Settings, args: &MigrationOptions) -> anyhow::Result<()> {
     let folder = MigrationFolder::new(config);
     let engine = Api::new(&config.engine);
+    if args.check {
+        ensure!(folder.progress()?.stage == Stage::Migrated, "this node has no migration to undo");
+        check_way_back(config, &folder, &DockerNode::observe(&engine).await?)?;
+        check_restrictions(config, args).await?;
+        println!("✓ This node can go back. Run the check on the other nodes, too.");
+        return Ok(());
+    }
     if folder.inventory_of_way_back()?.is_some()
         && DockerNode::observe(&engine).await?.is_in_swarm()
     {
@@ -38,6 +46,10 @@ pub async fn go_back(config: &Settings, args: &MigrationOptions) -> anyhow::Resu
     );
     if (Stage::Leaving..=Stage::Migrated).contains(&folder.progress()?.stage) {
         check_way_back(config, &folder, &DockerNode::observe(&engine).await?)?;
+        // Nothing may keep a node from undoing a migration that has not finished.
+        if folder.progress()?.stage == Stage::Migrated {
+            check_restrictions(config, args).await?;
+        }
         println!(
             "This node returns to the Docker swarm as it was at the migration. Later changes of services, networks, \
              secrets and configs are lost; volumes stay. The Docker Engine restarts, with all its containers."
@@ -127,6 +139,28 @@ fn check_way_back(
     ensure!(
         !config.host.has_expired(&certificate, config.clock.now()),
         "this node's certificate for Docker Swarm has expired"
+    );
+    Ok(())
+}
+
+/// Prints the ports that would open and the policies that would end, and refuses unless the user has accepted that.
+async fn check_restrictions(config: &Settings, args: &MigrationOptions) -> anyhow::Result<()> {
+    let blockers = match Restrictions::observe(config).await {
+        Ok(restrictions) => restrictions.blockers(),
+        Err(error) => vec![Blocker::new(
+            format!("cannot tell whether Docker Swarm would open a port: {error:#}"),
+            "compare swarmnet debug ingress with your firewall rules",
+        )],
+    };
+    if args.drop_restrictions {
+        print_notes(config, &Vec::from_iter(blockers.into_iter().map(|blocker| blocker.problem)));
+        return Ok(());
+    }
+    print(config, &blockers);
+    ensure!(
+        blockers.is_empty(),
+        "this node stays in swarmnet. When every node has the firewall rules that you need, run on each: \
+         swarmnet migrate --back --drop-restrictions"
     );
     Ok(())
 }

@@ -20,7 +20,7 @@ use swarmnet_agent::firewall::read::ruleset::Ruleset;
 use ports::DockerPort;
 pub(crate) use ports::announced_port;
 
-const BRIDGE: &str = "docker_gwbridge";
+pub(crate) const BRIDGE: &str = "docker_gwbridge";
 
 /// Firewall of a node of Docker Swarm.
 pub(crate) struct NodeFirewall {
