@@ -219,7 +219,7 @@ choose_firewall() {
 install_package() {
     if [ "$installed" = "$version" ]; then echo "swarmnet $version is installed already"; else "install_$format"; fi
     systemctl start swarmnet.service || fail "swarmnet $version does not start; see: journalctl -u swarmnet"
-    if [ -n "$firewall" ] && [ -e $FIREWALL_HOLD ]; then choose_firewall; fi
+    if [ "$firewall" = forward ] || { [ "$firewall" = auto ] && [ -e $FIREWALL_HOLD ]; }; then choose_firewall; fi
     echo "✓ swarmnet $version runs"
 }
 

@@ -161,6 +161,14 @@ mod tests {
     }
 
     #[test]
+    fn the_rules_of_tailscale_lock_nobody_out() {
+        let tailscale = "-A ufw-user-input -s 100.101.102.103/32 -i lo -j ACCEPT
+-A ufw-user-input -s 100.64.0.0/10 ! -i tailscale0 -j DROP
+-A ufw-user-input -p tcp -m multiport --dports 80,5432 -j ACCEPT";
+        assert_eq!(of_open_ports(&[tailscale]), [""; 0]);
+    }
+
+    #[test]
     fn only_clients_that_pass_ufw_docker_count() {
         assert_eq!(of_open_ports(&[UFW_DOCKER, ROUTE_ALLOW]).len(), 2);
         assert_eq!(of_open_ports(&[UFW_DOCKER, ROUTE_ALLOW, FROM_PRIVATE]), ["ufw allow 80/tcp"]);

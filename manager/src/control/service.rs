@@ -68,10 +68,10 @@ pub(super) fn update(
     labels::check_changes(spec, Some(&present.spec))?;
     check_spec(spec)?;
     check_surroundings(tables, spec, Some(id))?;
-    restrictions::check_update(&present.spec, spec, tables)?;
     scale_up::check(tables, present, spec)?;
     let mut service = present.clone();
     service.private_ports = private_ports::record(tables, Some(present), spec)?;
+    restrictions::check_update(&present.spec, spec, &service.private_ports, tables)?;
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     if *spec != present.spec || !has_newest_data(tables, present) {
         service_versions::replace(tables, &mut service, NextVersion::Spec(spec), now);
@@ -105,7 +105,7 @@ pub(crate) fn roll_back(
     service_versions::replace(tables, &mut service, NextVersion::Previous, now);
     check_spec(&service.spec)?;
     check_surroundings(tables, &service.spec, Some(id))?;
-    restrictions::check_rollback(&present.spec, &service.spec, tables)?;
+    restrictions::check_rollback(present, tables)?;
     renew_job(&mut service, &present.spec, false, now);
     service.served.rolled_back_iteration = service.job.map(|job| job.iteration);
     // A job runs again from the start, which is no update of running tasks.

@@ -1,14 +1,14 @@
 //! Pure: the access rules that nodes get for the ports of a service.
 //!
-//! An update removes a port together with its label, but nodes serve the port until the allocator has released it
-//! or, in host mode, until the old task stops. It keeps its addresses for that time, and the last port its lists
-//! of clients.
+//! An update removes a port together with its label, but nodes serve an ingress port until the allocator has released
+//! it. It keeps its addresses for that time, and the last port its lists of clients. An old task keeps its port in
+//! host mode, which then answers at no address.
 
-use swarmnet_model::labels::ServiceLabels;
+use swarmnet_model::labels::value::NOBODY;
 use swarmnet_model::network::port_addresses;
 use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::rules::private_ports;
-use swarmnet_model::{PortSpec, Service, Tables};
+use swarmnet_model::{PortSpec, PublishMode, Service, Tables};
 
 pub(super) fn rules(tables: &Tables, service: &Service) -> PublishRules {
     let mut rules = PublishRules::of(service.spec.options());
@@ -17,30 +17,29 @@ pub(super) fn rules(tables: &Tables, service: &Service) -> PublishRules {
     if !present.is_empty() {
         rules.deny.extend(tables.swarm_options().publish_deny.iter().flatten());
     }
-    let mut keep_removed = |labels: &ServiceLabels, ports: &[PortSpec]| {
-        for port in ports {
-            let is_same = |other: &PortSpec| {
-                other.published_port == port.published_port && other.protocol == port.protocol
-            };
-            if let Some(addresses) = port_addresses::find(&labels.options().port_addresses, port)
-                && !present.iter().any(is_same)
+    let is_removed = |port: &&PortSpec| {
+        let number = (port.published_port, port.protocol);
+        present.iter().all(|other| (other.published_port, other.protocol) != number)
+    };
+    if let Some(previous) = &service.previous_spec {
+        for port in previous.endpoint.ports.iter().filter(is_removed) {
+            if let Some(addresses) = port_addresses::find(&previous.options().port_addresses, port)
             {
                 rules.port_addresses.insert(port_addresses::full_name(port), addresses.to_vec());
             }
         }
-    };
-    for task in tables.tasks.of(&service.id) {
-        if task.is_live() && task.endpoint_spec.ports != *present {
-            keep_removed(&task.service_labels, &task.endpoint_spec.ports);
-        }
-    }
-    // A label may be newer than the tasks.
-    if let Some(previous) = &service.previous_spec {
-        keep_removed(&previous.labels, &previous.endpoint.ports);
         if present.is_empty() && !previous.endpoint.ports.is_empty() {
             let before = PublishRules::of(previous.options());
             rules.allow = before.allow;
             rules.deny = before.deny;
+        }
+    }
+    let tasks = tables.tasks.of(&service.id);
+    for task in tasks.filter(|task| task.is_live() && task.endpoint_spec.ports != *present) {
+        let host_ports =
+            task.endpoint_spec.ports.iter().filter(|port| port.mode == PublishMode::Host);
+        for port in host_ports.filter(is_removed) {
+            rules.port_addresses.insert(port_addresses::full_name(port), vec![NOBODY]);
         }
     }
     rules
@@ -66,6 +65,14 @@ mod tests {
         updated.previous_spec = Some(updated.spec.clone());
         updated.spec = service("web", &[]).spec;
         assert!(is_private(&Tables::default(), &updated));
+    }
+
+    #[test]
+    fn a_removed_port_in_host_mode_closes_while_the_old_task_runs() {
+        let world = World::given("service web publish=80:80@host\ntask web.1 t1 n1 running");
+        let moved = rules(&world.tables, &service("web", &["publish=81:80@host"]));
+        assert_eq!(moved.addresses_of(&port("80:80@host")), [NOBODY]);
+        assert!(moved.addresses_of(&port("81:80@host")).is_empty());
     }
 
     #[test]

@@ -9,9 +9,11 @@ use swarmnet_model::labels::{
     ALLOW, BadLabel, NetworkLabels, POLICY_PREFIX, PUBLISH_ALLOW, TRUSTED,
 };
 use swarmnet_model::name::short_list;
+use swarmnet_model::network::private_ports::is_private;
 use swarmnet_model::policy::labels;
 use swarmnet_model::policy::restrictions::side_effects;
 use swarmnet_model::policy::rules::full_names;
+use swarmnet_model::rules::private_ports;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{NetworkId, Service, Tables};
 
@@ -144,6 +146,8 @@ fn unknown_callers(
 /// Returns a finding for published ports of a protected service. Those of a trusted proxy are meant to be open.
 fn open_ports(tables: &Tables, service: &Service) -> Option<Finding> {
     let (spec, ports) = (&service.spec, &service.endpoint.as_ref()?.ports);
+    let private = private_ports::enforced(spec, &service.private_ports);
+    let ports = Vec::from_iter(ports.iter().filter(|port| !is_private(&private, port)));
     if ports.is_empty() || spec.options().publish_allow.is_some() {
         return None;
     }

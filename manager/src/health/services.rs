@@ -168,10 +168,7 @@ fn stuck(evidence: &Evidence<'_>, service: &Service, update: &UpdateStatus) -> O
     } else {
         "tasks of the previous version keep running"
     };
-    let refuses_rollback = service
-        .previous_spec
-        .as_ref()
-        .is_some_and(|previous| check_rollback(&service.spec, previous, tables).is_err());
+    let refuses_rollback = check_rollback(service, tables).is_err();
     let remedy = if update.state == UpdateState::RollbackPaused || refuses_rollback {
         format!(
             "deploy a version that works, or fix the cause and run: docker service update --force {name}"

@@ -15,7 +15,7 @@ use crate::name::closest;
 use crate::{moment, spelling};
 
 /// Prefix that contains no client and no address of a node.
-pub(crate) const NOBODY: IpNetwork =
+pub const NOBODY: IpNetwork =
     IpNetwork::V4(Ipv4Network::new_checked(Ipv4Addr::UNSPECIFIED, 32).unwrap());
 
 /// Value of an allow list that restricts nothing.

@@ -4,7 +4,7 @@
 //! labels any value, but must not omit them: `docker stack deploy` omits each label that was added by hand. Each label
 //! has a value that restricts nothing, and may be omitted once it has that value.
 //!
-//! A rollback names no value, so it must not loosen a restriction at all. An automatic rollback is not checked: it
+//! A rollback names no value, so it loosens a restriction only if a label allows that. An automatic one is not checked: it
 //! restores the previous spec whole, and `swarmnet status` names what it has loosened.
 
 use ipnetwork::IpNetwork;
@@ -15,9 +15,13 @@ use crate::cluster::tables::Tables;
 use crate::error::CallError;
 use crate::labels::policy::{ANY, AUDIT, Entry, Mode};
 use crate::labels::value::{EVERYBODY, NOBODY, NONE, is_within};
-use crate::labels::{ALLOW, EGRESS, EGRESS_MODE, MODE, PUBLISH_ALLOW, PUBLISH_DENY};
+use crate::labels::{
+    ALLOW, EGRESS, EGRESS_MODE, MODE, PUBLISH_ALLOW, PUBLISH_DENY, ROLLBACK_LOOSENS,
+};
 use crate::name::{shell_word, short_list};
+use crate::network::private_ports::{PRIVATE_RANGES, PrivatePorts, is_private};
 use crate::network::publish::PublishRules;
+use crate::rules::private_ports::enforced;
 use crate::service::update::UpdateState;
 use crate::service::{Service, ServiceSpec};
 
@@ -42,48 +46,52 @@ impl Restriction {
 pub fn check_update(
     old: &ServiceSpec,
     new: &ServiceSpec,
+    recorded: &PrivatePorts,
     tables: &Tables,
 ) -> Result<(), CallError> {
-    let mut omitted = loosened(old, new, tables);
+    let mut omitted = loosened(old, new, recorded, tables);
     omitted.retain(|restriction| restriction.is_omitted(old, new));
     if omitted.is_empty() {
         return Ok(());
     }
+    let opens_database = !enforced(new, recorded).is_empty()
+        && omitted.iter().any(|restriction| restriction.label == PUBLISH_ALLOW.name);
+    let caution = if opens_database {
+        ", which opens its database port to everybody until the next deploy"
+    } else {
+        ""
+    };
+    let options = omitted.iter().map(|Restriction { label, lifted, .. }| {
+        format!("--label-add {}", shell_word(&format!("{label}={lifted}")))
+    });
+    let name = &new.name;
     Err(CallError::invalid(format!(
-        "the update would remove {} of service {}, because it omits {}. Keep such labels, or first lift them on \
-         purpose: {}",
+        "the update would remove {} of service {name}, because it omits {}. Keep such labels, or first lift them on \
+         purpose{caution}: docker service update --detach {} {name}",
         titles(&omitted),
-        new.name,
         short_list(omitted.iter().map(|restriction| restriction.label)),
-        command(&omitted, new)
+        Vec::from_iter(options).join(" "),
     )))
 }
 
 /// Checks that a rollback loosens no restriction.
 ///
 /// # Errors
-/// `InvalidArgument`, with the command that gives the labels their previous values.
-pub fn check_rollback(
-    present: &ServiceSpec,
-    previous: &ServiceSpec,
-    tables: &Tables,
-) -> Result<(), CallError> {
-    let loosened = loosened(present, previous, tables);
-    if loosened.is_empty() {
+/// `InvalidArgument`, with the command that rolls back all the same.
+pub fn check_rollback(service: &Service, tables: &Tables) -> Result<(), CallError> {
+    let present = &service.spec;
+    let previous = service.previous_spec.as_ref().unwrap_or(present);
+    let loosened = loosened(present, previous, &service.private_ports, tables);
+    if loosened.is_empty() || present.options().rollback_loosens == Some(true) {
         return Ok(());
     }
     let name = &present.name;
-    let image = &previous.task.container.image;
-    let example = if *image == present.task.container.image {
-        String::new()
-    } else {
-        format!(", as with `docker service update --image {} {name}`", shell_word(image))
-    };
     Err(CallError::invalid(format!(
         "the rollback would loosen {} of service {name}. Deploy the previous version with the present labels \
-         instead{example}. To loosen only these labels, on purpose: {}",
+         instead, or roll back on purpose: docker service update --detach --label-add {}=true {name} && \
+         docker service rollback {name}",
         titles(&loosened),
-        command(&loosened, previous)
+        ROLLBACK_LOOSENS.name
     )))
 }
 
@@ -99,22 +107,34 @@ pub fn side_effects(service: &Service, tables: &Tables) -> Vec<String> {
                 | UpdateState::RollbackCompleted
         )
     );
-    let mut unasked = loosened(old, new, tables);
+    let mut unasked = loosened(old, new, &service.private_ports, tables);
     unasked.retain(|restriction| is_rollback || restriction.is_omitted(old, new));
     let named = unasked.into_iter().map(|restriction| restriction.title.to_owned());
     named.chain(losses(old, new, tables)).collect()
 }
 
 /// Returns the restrictions under which the new spec allows a connection that the old spec denies. Lists of clients
-/// count only for a new spec with ports, and a policy for callers only on the networks of the new spec.
-fn loosened(old: &ServiceSpec, new: &ServiceSpec, tables: &Tables) -> Vec<Restriction> {
+/// count only for a new spec with ports, and a policy for callers only on the networks of the new spec. A database
+/// port that becomes private again has its default, which is not looser.
+fn loosened(
+    old: &ServiceSpec,
+    new: &ServiceSpec,
+    recorded: &PrivatePorts,
+    tables: &Tables,
+) -> Vec<Restriction> {
     let before = old.options();
     let after = new.options();
     let old_rules = PublishRules::of(before);
     let new_rules = PublishRules::of(after);
     let has_ports = !new.endpoint.ports.is_empty();
-    let allows_more = !old_rules.allow.is_empty()
-        && (new_rules.allow.is_empty() || !covers(&old_rules.allow, &new_rules.allow));
+    let [was_private, stays_private] = [old, new].map(|spec| enforced(spec, recorded));
+    let mut listed_ports =
+        new.endpoint.ports.iter().filter(|port| !is_private(&stays_private, port));
+    let allows_more = listed_ports.any(|port| {
+        let allowed =
+            if is_private(&was_private, port) { &PRIVATE_RANGES[..] } else { &old_rules.allow };
+        !allowed.is_empty() && (new_rules.allow.is_empty() || !covers(allowed, &new_rules.allow))
+    });
     let denies_less = !covers(&new_rules.deny, &old_rules.deny);
 
     let on_enforced_networks =
@@ -132,7 +152,7 @@ fn loosened(old: &ServiceSpec, new: &ServiceSpec, tables: &Tables) -> Vec<Restri
     let audits_egress = enforced_egress && after.mode_of_egress() == Some(Mode::Audit);
 
     let rows = [
-        (has_ports && allows_more, "the allow list of the ports", PUBLISH_ALLOW.name, EVERYBODY),
+        (allows_more, "the allow list of the ports", PUBLISH_ALLOW.name, EVERYBODY),
         (has_ports && denies_less, "the deny list of the ports", PUBLISH_DENY.name, NONE),
         (has_more_callers, "the policy for callers", ALLOW.name, ANY),
         (audits_callers, "the enforcement of the policy for callers", MODE.name, AUDIT),
@@ -157,13 +177,4 @@ fn is_wider(old: Option<&[Entry]>, new: Option<&[Entry]>) -> bool {
 
 fn titles(restrictions: &[Restriction]) -> String {
     Vec::from_iter(restrictions.iter().map(|restriction| restriction.title)).join(" and ")
-}
-
-/// Returns the command that gives the labels their values in `wanted`, and lifts those that it lacks.
-fn command(restrictions: &[Restriction], wanted: &ServiceSpec) -> String {
-    let options = restrictions.iter().map(|restriction| {
-        let value = wanted.labels.get(restriction.label).map_or(restriction.lifted, String::as_str);
-        format!("--label-add {}", shell_word(&format!("{}={value}", restriction.label)))
-    });
-    format!("docker service update --detach {} {}", Vec::from_iter(options).join(" "), wanted.name)
 }

@@ -99,7 +99,12 @@ fn take_spec(tables: &Tables, service: &mut Service, next: &ServiceSpec, now: Ti
     let takes_newest_data = is_same_version || next.task != service.spec.task;
     let gets_other_data = takes_newest_data && !has_newest_data(tables, service);
     let is_repeated = is_same_version && !gets_other_data;
-    if !is_repeated {
+    // The update that allows a rollback must not become its target.
+    let allows_rollback = [&service.spec, next]
+        .map(|spec| spec.options().rollback_loosens == Some(true))
+        == [false, true]
+        && service.previous_spec.is_some();
+    if !is_repeated && !allows_rollback {
         keep_unless_failed(tables, service, now);
     }
     // From here on, the records describe the next version.

@@ -1,7 +1,7 @@
 //! Pure: options that swarmnet needs in a Linux kernel. Kernels of distributions have them all;
 //! those of small boards, or built at home, often lack some.
 
-const NEEDED: [&str; 14] = [
+const NEEDED: [&str; 15] = [
     "BPF_SYSCALL",
     "CGROUP_BPF",
     "NET_NS",
@@ -12,6 +12,7 @@ const NEEDED: [&str; 14] = [
     "NF_TABLES_IPV4",
     "NF_CT_NETLINK",
     "NFT_CT",
+    "NFT_DUP_IPV4",
     "NFT_FIB_IPV4",
     "NFT_MASQ",
     "NFT_NAT",

@@ -195,4 +195,13 @@ pub(crate) fn rules_see_each_client_once_on_its_interface(lab: &Lab) {
     wait_for("a datagram", send);
     run(lab, "node01", "nft add rule inet own in udp dport 8082 drop");
     wait_for("the end of a sender without answers", || !send());
+
+    run(
+        lab,
+        "node01",
+        "nft flush chain inet own in; nft add rule inet own in tcp dport 8080 ct count over 2 drop",
+    );
+    await_filtered(lab, "node01", true);
+    let open = Client::outside(lab, "10.20.20.110:8080").connect(2);
+    assert!(!reaches(lab, CLIENT, "node01:8080"), "beside {} connections", open.len());
 }

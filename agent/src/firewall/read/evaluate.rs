@@ -255,7 +255,10 @@ impl Packet<'_> {
                 Some(mask.iter().all(|flag| is_set(flag) == set.contains(flag)))
             }
             Test::Abnormal => Some(false),
-            Test::Unknown | Test::UnknownDestination | Test::UnknownInInterface => None,
+            Test::ConnectionLimit
+            | Test::Unknown
+            | Test::UnknownDestination
+            | Test::UnknownInInterface => None,
         }
     }
 

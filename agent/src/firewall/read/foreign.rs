@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::ruleset::NameField::{InInterface, OutInterface};
-use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table};
+use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table, Test};
 use crate::firewall::write::iptables::{ENGINE_CHAIN, EngineRules, OWN_CHAIN, USER_CHAIN};
 use crate::firewall::write::nft::ENGINE_TABLE;
 use crate::firewall::write::nft_ports::REDIRECTS_CHAIN;
@@ -214,7 +214,11 @@ fn is_foreign(
         (true, "filter", "FORWARD") if has_accepts => (before_accepts(chain), false),
         _ => (chain.rules.as_slice(), chain.drops),
     };
-    is_on_the_way && (drops || rules.iter().any(|rule| is_of_operator(table, name, rule, bridges)))
+    // Conntrack stores no connection of the fast path, so such an input rule would count none.
+    let mut conditions = chain.rules.iter().flat_map(|rule| &rule.matches);
+    conditions.any(|condition| condition.test == Test::ConnectionLimit)
+        || is_on_the_way
+            && (drops || rules.iter().any(|rule| is_of_operator(table, name, rule, bridges)))
 }
 
 fn is_of_operator(table: &Table, chain: &str, rule: &Rule, bridges: &BTreeSet<String>) -> bool {

@@ -125,6 +125,7 @@ fn test(option: &[&str]) -> Option<Test> {
         ["--ctorigdstport", list] => numbers(NumberField::OriginalPort, list, ':')?,
         ["--tcp-flags", mask, set] => Test::TcpFlags { mask: names(mask), set: names(set) },
         ["-m", "rt"] => Test::Abnormal,
+        ["-m", "connlimit"] => Test::ConnectionLimit,
         ["--match-set", _, directions] if directions.contains("dst") => Test::UnknownDestination,
         ["--dst-group" | "--physdev-out" | "--ctreplsrc", ..] => Test::UnknownDestination,
         _ => return None,

@@ -64,7 +64,12 @@ fn rules(item: &Value) -> Vec<Rule> {
     for statement in list(&item["expr"]) {
         match tagged(statement) {
             Some(("counter" | "log" | "mangle" | "flow" | "ct helper", _)) => {}
-            Some(("limit" | "quota" | "ct count" | "meter" | "set", _)) => {
+            Some(("ct count" | "meter" | "set", _))
+                if statement.to_string().contains("ct count") =>
+            {
+                rule.matches.push(Test::ConnectionLimit.into());
+            }
+            Some(("limit" | "quota" | "meter" | "set", _)) => {
                 rule.matches.push(Test::Unknown.into());
             }
             Some(("match", operand)) => {

@@ -11,7 +11,9 @@ use swarmnet_model::{NodePort, Protocol};
 use super::evaluate::Verdict;
 use super::foreign::FirewallMode;
 use super::paths::{Incoming, public_address};
-use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table};
+use super::ruleset::{
+    Action, Chain, Hook, Match, NameField, NumberField, Rule, Ruleset, Table, Test,
+};
 use crate::netlink::family::Family;
 
 /// Most groups of ports that are tried for each protocol, and most ranges that a node reports.
@@ -132,8 +134,15 @@ impl Ruleset {
     /// and those that a rule lets pass. The operator wants to lose the clients that a rule bans.
     pub fn usual_clients(&self, own: IpAddr) -> Vec<IpAddr> {
         let family = Family::of(own);
+        let excepts_source = |condition: &Match| {
+            condition.is_negated && matches!(condition.test, Test::Number(NumberField::Source, _))
+        };
+        // Tailscale accepts its own address on `lo`, and drops it on the other interfaces.
+        let is_for_loopback =
+            |rule: &Rule| rule.names(NameField::InInterface).any(|name| name == ("lo", false));
         let admitting = self.rules().filter(|rule| {
-            rule.action != Action::Drop || rule.matches.iter().any(|condition| condition.is_negated)
+            !is_for_loopback(rule)
+                && (rule.action != Action::Drop || rule.matches.iter().any(excepts_source))
         });
         let named: BTreeSet<IpAddr> = admitting
             .flat_map(|rule| rule.ranges(NumberField::Source))

@@ -78,6 +78,8 @@ pub enum Test {
     TcpFlags { mask: Vec<String>, set: Vec<String> },
     /// Match that no ordinary packet meets: an IPv6 routing header, or a source without a route.
     Abnormal,
+    /// Limit of connections, whose result is not known. It counts only those that conntrack has stored.
+    ConnectionLimit,
     /// Match whose result is not known, such as a rate limit or a named set.
     Unknown,
     /// Such a match on the destination address or the outgoing interface, which a DNAT changes.

@@ -24,6 +24,9 @@ const PASSED: &str = "7377:6e69";
 /// Priority of a packet whose floating address has been replaced.
 const FLOATING: &str = "7377:6e66";
 
+/// Match for the devices to which no packet can return: InfiniBand, ip6tnl and ip6gre.
+const WITHOUT_PROGRAM: &str = "meta iiftype { 32, 769, 823 }";
+
 /// Inputs of the rules for one IP version.
 #[derive(Clone, Copy)]
 pub(super) struct InputRules<'a> {
@@ -60,7 +63,13 @@ impl InputRules<'_> {
     fn exemptions(self, verdict: &str) -> Vec<String> {
         let passed = format!("meta priority {PASSED}");
         let ipsec = self.ports.has_ipsec.then_some("meta ipsec exists");
-        let matches = [&passed, "iifname \"swg*\"", "iifname \"swn-host\"", self.of_containers];
+        let matches = [
+            &passed,
+            "iifname \"swg*\"",
+            "iifname \"swn-host\"",
+            self.of_containers,
+            WITHOUT_PROGRAM,
+        ];
         matches.into_iter().chain(ipsec).map(|packets| format!("{packets} {verdict}")).collect()
     }
 

@@ -53,6 +53,22 @@ async fn a_new_database_port_is_private_until_a_label_names_its_clients() {
 }
 
 #[tokio::test]
+async fn a_port_becomes_private_again_without_its_label_and_no_rollback_opens_it() {
+    let mut swarm = Swarm::start();
+    let numbers = [(5432, 5432)];
+    let allow = json!({"swarmnet.publish.allow": "203.0.113.7"});
+    let spec = |labels| service("db", "server", &deployed(&numbers, labels));
+    swarm.post("/services/create", &spec(&allow)).await;
+    let path = swarm.update_path(DB).await;
+    let without_label = json!({});
+    swarm.post(&path, &spec(&without_label)).await;
+    assert_eq!(private(&swarm), [5432]);
+    let path = format!("{}&rollback=previous", swarm.update_path(DB).await);
+    swarm.assert_refused(&path, &spec(&without_label), 400, "the rollback would loosen").await;
+    swarm.stop().await;
+}
+
+#[tokio::test]
 async fn a_port_that_was_public_stays_public() {
     let mut swarm = Swarm::start();
     swarm.create("db", "server", &json!({PORTS: ports(&[(5432, 5432)])})).await;

@@ -130,8 +130,7 @@ async fn a_manual_rollback_may_only_tighten() {
         let mut swarm = start(&json!({label: wide})).await;
         deploy(&mut swarm, &web(&json!({label: narrow}))).await;
         let path = rollback_path(&swarm).await;
-        let command = format!("docker service update --detach --label-add {label}={wide} web");
-        swarm.assert_refused(&path, &web(&json!({})), 400, &command).await;
+        swarm.assert_refused(&path, &web(&json!({})), 400, "the rollback would loosen").await;
 
         deploy(&mut swarm, &web(&json!({label: wide}))).await;
         let path = rollback_path(&swarm).await;
@@ -139,6 +138,25 @@ async fn a_manual_rollback_may_only_tighten() {
         assert_eq!(swarm.get(WEB).await["Spec"]["Labels"][label], narrow);
         swarm.stop().await;
     }
+}
+
+#[tokio::test]
+async fn the_printed_command_rolls_back_to_the_whole_previous_version() {
+    let mut swarm = start(&json!({"version": "1"})).await;
+    swarm.wait(20).await;
+    deploy(&mut swarm, &web(&json!({"version": "2", CLIENTS: "10.0.0.0/8"}))).await;
+    swarm.wait(20).await;
+    let path = rollback_path(&swarm).await;
+    let command = "--label-add swarmnet.rollback.loosen=true web && docker service rollback web";
+    swarm.assert_refused(&path, &web(&json!({})), 400, command).await;
+
+    let allowed =
+        json!({"version": "2", CLIENTS: "10.0.0.0/8", "swarmnet.rollback.loosen": "true"});
+    deploy(&mut swarm, &web(&allowed)).await;
+    let path = rollback_path(&swarm).await;
+    swarm.post(&path, &web(&json!({}))).await;
+    assert_eq!(swarm.get(WEB).await["Spec"]["Labels"], json!({"version": "1"}));
+    swarm.stop().await;
 }
 
 #[tokio::test]

@@ -161,7 +161,7 @@ fn follow(
                 }
                 if let Some((code, status)) = exit_code.zip(printed) {
                     ensure!(
-                        status.success(),
+                        status.success() || print_service_log(project, job)?,
                         "the command exited with {code}, but its output is incomplete"
                     );
                     return Ok(code);
@@ -170,6 +170,14 @@ fn follow(
         }
         sleep(PAUSE);
     }
+}
+
+/// Prints the log of an ended job, and returns true on success. A caller in a container cannot follow a container on
+/// another node.
+fn print_service_log(project: &ProjectOptions, job: &str) -> io::Result<bool> {
+    let mut command = docker::cli(project);
+    command.args(["service", "logs", "--raw", "--", job]).stdin(Stdio::null());
+    Ok(command.status()?.success())
 }
 
 /// Process that copies a container's log to standard output and standard error until the container stops.
