@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use swarmnet_agent::netlink::sock_diag::SockDiag;
 use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
 use swarmnet_docker_client::objects::{
     ContainerDetails, ContainerSummary, MountPoint, Network, Service, Volume,
@@ -19,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::earlier_ports;
 use crate::firewall::announced_port;
 use crate::query::ask;
 
@@ -74,7 +76,13 @@ impl Inspector {
             // After a failure, the step is repeated: the check after the migration needs these ports.
             let path = format!("/networks/{id}?verbose=true");
             let network = self.engine.within(SHORT_TIMEOUT).find(&path).await?;
-            inventory.ports.extend(mesh_ports(&network.unwrap_or_default(), addr));
+            let network: Network = network.unwrap_or_default();
+            inventory.ports.extend(mesh_ports(&network, addr));
+            // Without the sockets, only the leading manager knows the UDP ports.
+            let listeners = SockDiag::open().and_then(|sockets| sockets.listeners());
+            inventory
+                .published
+                .extend(earlier_ports::of_mesh(&network, &listeners.unwrap_or_default()));
         }
         Ok(Inventory { ports: answering(&inventory.ports).await, ..inventory })
     }
@@ -220,6 +228,9 @@ impl Inspector {
             inventory
                 .ports
                 .extend(fixed_ports(&found, addr).map(|port| (port, container.name.clone())));
+            if let Some(service) = container.publishing_service() {
+                inventory.published.extend(earlier_ports::of_task(&found, service));
+            }
             inventory.containers.push(container);
         }
         Ok(inventory)

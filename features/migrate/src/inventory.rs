@@ -6,6 +6,9 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use swarmnet_model::migrate::{AnonymousVolumes, Blocker};
 use swarmnet_model::rules::local_volumes::is_anonymous;
+use swarmnet_model::{NodePort, Protocol};
+
+use crate::earlier_ports::EarlierPort;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -13,6 +16,8 @@ pub struct Inventory {
     pub(super) containers: Vec<Container>,
     /// Published TCP ports that accept connections, each with its container or service.
     pub(super) ports: BTreeMap<SocketAddr, String>,
+    /// Ports of services on this node, whether they answer or not.
+    pub(super) published: Vec<EarlierPort>,
     /// Running tasks of each service before the way back; only on the manager that has led the migration.
     pub(crate) replicas: BTreeMap<String, u64>,
     /// True if that manager could not count the tasks.
@@ -29,7 +34,7 @@ pub(super) struct Container {
     pub(super) service: Option<String>,
     /// Volumes and host paths by their paths in the container.
     pub(super) mounts: BTreeMap<String, Mount>,
-    /// Published ports of a standalone container, such as `80/tcp`.
+    /// Ports of the container that the engine publishes, such as `80/tcp`.
     pub(super) ports: BTreeSet<String>,
     /// Networks of a standalone container.
     pub(super) networks: BTreeSet<String>,
@@ -71,12 +76,16 @@ impl Verdict {
 }
 
 impl Inventory {
-    /// Returns the ports of the routing mesh, each with its service.
-    pub(super) fn mesh_ports(&self) -> impl Iterator<Item = (u16, String)> {
-        let is_container =
-            |owner: &str| self.containers.iter().any(|container| container.name == owner);
-        let ports = self.ports.iter().filter(move |(_, owner)| !is_container(owner));
-        ports.map(|(address, service)| (address.port(), service.clone()))
+    /// Returns the ports of services on this node. A record of release 0.5 has only the TCP ports that answered.
+    pub(super) fn service_ports(&self) -> impl Iterator<Item = EarlierPort> {
+        let answering = self.ports.iter().filter_map(|(address, owner)| {
+            let service = match self.containers.iter().find(|container| container.name == *owner) {
+                Some(container) => container.publishing_service()?,
+                None => owner.as_str(),
+            };
+            Some((NodePort { port: address.port(), protocol: Protocol::Tcp }, service.to_owned()))
+        });
+        answering.chain(self.published.iter().cloned())
     }
 
     /// Returns the anonymous volumes by the name of their task. An empty one may get files at the stop.
@@ -128,6 +137,11 @@ impl Inventory {
 }
 
 impl Container {
+    /// Returns the service of a task with host-mode ports. On the host's network, a task has none.
+    pub(super) fn publishing_service(&self) -> Option<&str> {
+        self.service.as_deref().filter(|_| !self.ports.is_empty())
+    }
+
     /// Returns path and source of the mounts with data.
     fn data(&self) -> impl Iterator<Item = (&String, &String)> {
         self.mounts
@@ -220,6 +234,25 @@ mod tests {
             mounts: [("/data".into(), mount)].into(),
             ..Container::default()
         }
+    }
+
+    #[test]
+    fn service_ports_come_from_old_and_new_records() {
+        let of_release_0_5 = r#"{
+            "containers": [
+                {"name": "db.1", "service": "db", "ports": ["5432/tcp"]},
+                {"name": "on_host.1", "service": "on_host"},
+                {"name": "proxy", "ports": ["80/tcp"]}
+            ],
+            "ports": {
+                "10.0.0.1:80": "proxy", "10.0.0.1:443": "web",
+                "10.0.0.1:5432": "db.1", "10.0.0.1:9100": "on_host.1"
+            }
+        }"#;
+        let mut inventory: Inventory = serde_json::from_str(of_release_0_5).unwrap();
+        inventory.published.push(("53/udp".parse().unwrap(), "dns".to_owned()));
+        let found = inventory.service_ports().map(|(port, service)| format!("{port} {service}"));
+        assert_eq!(Vec::from_iter(found), ["443/tcp web", "5432/tcp db", "53/udp dns"]);
     }
 
     #[test]

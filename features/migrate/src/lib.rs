@@ -26,6 +26,7 @@ mod command_watch;
 mod containers;
 mod databases;
 mod docker_node;
+mod earlier_ports;
 mod empty_network;
 mod firewall;
 mod folder_copy;

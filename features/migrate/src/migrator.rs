@@ -18,8 +18,8 @@ use super::inspector::Inspector;
 use super::plan::{self, MigrationCommand, Stage, Step};
 use super::record::{MigrationFolder, Progress};
 use super::{
-    anonymous_volumes, containers, liveness, membership, pause, replicas, standalone_containers,
-    survey, waiting,
+    anonymous_volumes, containers, earlier_ports, liveness, membership, pause, replicas,
+    standalone_containers, survey, waiting,
 };
 use crate::host::{RunningNode, Settings};
 
@@ -350,7 +350,10 @@ impl Migrator {
         let mut services = replicas::of(&survey.tables);
         let anonymous = self.folder.inventory()?.unwrap_or_default().anonymous_volumes();
         services.iter_mut().for_each(|service| service.add_anonymous(id, &anonymous));
-        self.folder.note(|progress| progress.replicas = services)?;
+        self.folder.note(|progress| {
+            progress.replicas = services;
+            progress.ports = earlier_ports::of_swarm(&survey.tables);
+        })?;
         let key = survey.tables.cluster.as_ref().and_then(|cluster| cluster.unlock_key.clone());
         let addresses = node.addresses()?;
         self.config

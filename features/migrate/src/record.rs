@@ -16,6 +16,7 @@ use super::inventory::Inventory;
 use super::plan::{MigrationCommand, Stage};
 use super::replicas::Replicas;
 use super::standalone_containers::StandaloneEndpoint;
+use crate::earlier_ports::EarlierPort;
 use crate::host::{Settings, StateFiles};
 
 const INVENTORY: &str = "inventory.json";
@@ -37,6 +38,8 @@ pub(crate) struct Progress {
     pub(crate) tasks: Vec<ImportedTask>,
     /// Nodes of the replicas; only on the leading manager.
     pub(super) replicas: Vec<Replicas>,
+    /// Published ports of all services; only on the leading manager.
+    pub(super) ports: Vec<EarlierPort>,
     /// Services of Docker Swarm that the way back has scaled to 0, by id, with their replicas.
     pub(super) held: BTreeMap<String, u64>,
     /// Time at which the engine was first seen in Docker Swarm again.

@@ -22,7 +22,7 @@ use swarmnet_model::name::short_list;
 use swarmnet_model::network::private_ports::is_private;
 use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::policy::protection::{Protection, ServicePolicy};
-use swarmnet_model::{NodePort, PortSpec, Protocol, PublishMode};
+use swarmnet_model::{NodePort, PortSpec, PublishMode};
 
 use crate::firewall::BRIDGE;
 
@@ -32,8 +32,8 @@ const BLOCKERS_MAX: usize = 32;
 #[derive(Default)]
 pub(crate) struct Restrictions {
     ports: Vec<ServicePort>,
-    /// TCP ports of Docker's routing mesh before the migration, each with its service.
-    earlier_ports: BTreeMap<u16, String>,
+    /// Ports of Docker's services at the migration, each with its service.
+    earlier_ports: BTreeMap<NodePort, String>,
     /// Empty unless this node is a manager whose swarm still answers.
     policies: Vec<ServicePolicy>,
     node_rules: NodeRules,
@@ -129,12 +129,11 @@ impl Restrictions {
     }
 
     fn removed_ports(&self) -> impl Iterator<Item = Blocker> {
-        self.earlier_ports.iter().filter_map(|(number, service)| {
-            let is_published = self.ports.iter().any(|published| {
-                published.port.published_port == *number && published.port.protocol == Protocol::Tcp
+        self.earlier_ports.iter().filter_map(|(earlier, service)| {
+            let is_published = self.ports.iter().any(|ServicePort { port, .. }| {
+                port.published_port == earlier.port && port.protocol == earlier.protocol
             });
-            let port = NodePort { port: *number, protocol: Protocol::Tcp };
-            (!is_published).then(|| opening(port, service, "it was published at the migration"))
+            (!is_published).then(|| opening(*earlier, service, "it was published at the migration"))
         })
     }
 

@@ -29,11 +29,13 @@ impl Restrictions {
             sleep(WRITE_DELAY_MAX)
         );
         let (_, view) = LocalState::new(&config.state_dir).last_view()?.unzip();
-        let inventory = MigrationFolder::new(config).inventory()?.unwrap_or_default();
+        let folder = MigrationFolder::new(config);
+        let inventory = folder.inventory()?.unwrap_or_default();
+        let earlier_ports = inventory.service_ports().chain(folder.progress()?.ports).collect();
         let host = HostFirewall::observe().await?;
         Ok(Self {
             ports: ports(&view.unwrap_or_default(), &listed.unwrap_or_default()),
-            earlier_ports: inventory.mesh_ports().collect(),
+            earlier_ports,
             policies: policies.unwrap_or_default(),
             node_rules: config.host.node_rules(),
             has_bans: bans::are_stored(&config.state_dir, config.clock.now()),

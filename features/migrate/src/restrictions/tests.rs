@@ -1,5 +1,6 @@
 use swarmnet_agent::firewall::read::from_iptables::tables;
 use swarmnet_agent::netlink::family::Family;
+use swarmnet_model::Protocol;
 use swarmnet_model::network::private_ports::PrivatePort;
 
 use super::*;
@@ -58,12 +59,15 @@ fn each_restriction_is_named_with_its_port() {
     node.ports[0].rules.addresses = list("10.0.0.1");
     node.ports[1].rules.private_ports = [PrivatePort::of(&node.ports[1].port)].into();
     node.node_rules.closed = NodeRules::read_ports("5432").unwrap();
-    node.earlier_ports = [(443, "app".to_owned()), (8080, "old".to_owned())].into();
+    node.earlier_ports = [("443/tcp", "app"), ("443/udp", "app"), ("8080/tcp", "old")]
+        .map(|(port, service)| (port.parse().unwrap(), service.to_owned()))
+        .into();
     let expected = [
         "Docker Swarm would open port 443/tcp of service app: it ignores the label swarmnet.publish.allow, \
          and the label swarmnet.publish.deny, and the label swarmnet.publish.address",
         "Docker Swarm would open port 5432/tcp of service app: it ignores the limit of a database to private \
          clients, and the option closed-ports",
+        "Docker Swarm would open port 443/udp of service app: it was published at the migration",
         "Docker Swarm would open port 8080/tcp of service old: it was published at the migration",
     ];
     assert_eq!(problems(&node), expected);
