@@ -152,12 +152,15 @@ impl Restrictions {
     }
 }
 
+/// Returns the blocker for a port. IPv6 clients reach the engine's proxy, so they do not pass `DOCKER-USER`.
 fn opening(port: NodePort, service: &str, reason: &str) -> Blocker {
     let NodePort { port: number, protocol } = port;
     Blocker::new(
         format!("Docker Swarm would open port {port} of service {service}: {reason}"),
         format!(
-            "close it to unwanted clients, as in: iptables -I DOCKER-USER -p {protocol} -m conntrack --ctorigdstport {number} --ctstate DNAT --ctdir ORIGINAL -j DROP"
+            "close it to unwanted clients, and save the rules so that they survive a boot, as in: \
+             iptables -I DOCKER-USER -p {protocol} -m conntrack --ctorigdstport {number} --ctstate DNAT --ctdir ORIGINAL -j DROP; \
+             ip6tables -I INPUT -p {protocol} --dport {number} -j DROP"
         ),
     )
 }

@@ -104,6 +104,15 @@ fn input_rules_block_only_for_the_ports_that_they_close() {
 }
 
 #[test]
+fn the_remedy_closes_both_ip_versions() {
+    let remedy = opening("53/udp".parse().unwrap(), "dns", "").remedy;
+    let expected = "close it to unwanted clients, and save the rules so that they survive a boot, as in: \
+                    iptables -I DOCKER-USER -p udp -m conntrack --ctorigdstport 53 --ctstate DNAT \
+                    --ctdir ORIGINAL -j DROP; ip6tables -I INPUT -p udp --dport 53 -j DROP";
+    assert_eq!(remedy, expected);
+}
+
+#[test]
 fn only_enforced_policies_are_named() {
     let policy = |service: &str, callers, egress| ServicePolicy {
         service: service.to_owned(),
