@@ -339,7 +339,7 @@ codes! {
         ContainerPortsClosed = "container-ports-closed", "a standalone container has no network for its published ports",
             message: "container app has no network that carries its published ports",
             cause: "it is only on internal networks, or has lost `swarmnet_ports`",
-            fix: "`docker network connect bridge app`";
+            fix: "`docker network create app-ports && docker network connect app-ports app`";
     }
     "Network and firewall" {
         PathBroken = "path-broken", "packets between two nodes are lost",

@@ -8,7 +8,7 @@ use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::etc_files::engine_dns::EngineDns;
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::wiring::task_networks::TASK_OPTION;
-use swarmnet_docker_client::objects::{ContainerDetails, ContainerSummary, Info};
+use swarmnet_docker_client::objects::{ContainerDetails, ContainerSummary, Info, Network};
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::FindingCode;
 use swarmnet_model::Protocol;
@@ -16,6 +16,8 @@ use swarmnet_model::diagnostics::health::Finding;
 
 /// Usual TCP ports of the engine, which systemd may hold for it.
 const TCP_PORTS: [u16; 2] = [2375, 2376];
+/// Option of a bridge network with the address for published ports that name none.
+const PORT_ADDRESS_OPTION: &str = "com.docker.network.bridge.host_binding_ipv4";
 
 #[derive(Debug, Default)]
 pub(crate) struct EngineSetup {
@@ -27,18 +29,27 @@ pub(crate) struct EngineSetup {
     with_old_socket: Vec<String>,
     /// Standalone containers on swarm networks whose `-p` ports are closed.
     with_closed_ports: Vec<String>,
+    /// The engine's setting `ip`, which only its default bridge has; read only for such containers.
+    port_address: Option<String>,
 }
 
 impl EngineSetup {
     pub(crate) async fn observe(engine: &Api, api_socket: &Path) -> Result<Self, ApiFailure> {
         let running = engine.running_containers().await?;
+        let with_closed_ports = with_closed_ports(engine, &running).await?;
+        let mut port_address = None;
+        if !with_closed_ports.is_empty() {
+            let bridge = engine.find::<Network>("/networks/bridge").await?.unwrap_or_default();
+            port_address = bridge.options.get(PORT_ADDRESS_OPTION).cloned();
+        }
         Ok(Self {
             info: engine.info().await?,
             is_selinux_enforced: std::fs::read("/sys/fs/selinux/enforce")
                 .is_ok_and(|content| content == b"1"),
             tcp_hosts: tcp_hosts(),
             with_old_socket: with_old_socket(engine, &running, api_socket).await?,
-            with_closed_ports: with_closed_ports(engine, &running).await?,
+            with_closed_ports,
+            port_address,
         })
     }
 
@@ -95,10 +106,22 @@ impl EngineSetup {
                 host,
                 what,
                 "these ports are closed",
-                &format!("docker network connect bridge {name}"),
+                &self.own_bridge(name),
             )
         }));
         findings
+    }
+
+    /// Returns the commands that give a container its own bridge. On the default bridge, its neighbours would
+    /// reach all its ports, and `swarmnet_ports` may be gone.
+    fn own_bridge(&self, name: &str) -> String {
+        let option = match self.port_address.as_deref() {
+            None | Some("0.0.0.0") => String::new(),
+            Some(address) => format!(" -o {PORT_ADDRESS_OPTION}={address}"),
+        };
+        format!(
+            "docker network create{option} {name}-ports && docker network connect {name}-ports {name}"
+        )
     }
 }
 
@@ -206,6 +229,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn closed_ports_get_a_bridge_of_their_own_at_the_address_of_the_engine() {
+        let remedy = |address: &str| {
+            let setup = EngineSetup {
+                with_closed_ports: vec!["app".to_owned()],
+                port_address: Some(address.to_owned()),
+                ..EngineSetup::default()
+            };
+            setup.findings("a").remove(0).remedy
+        };
+        let expected = "docker network create app-ports && docker network connect app-ports app";
+        assert_eq!(remedy("0.0.0.0"), expected);
+        assert!(remedy("127.0.0.1").contains("host_binding_ipv4=127.0.0.1 app-ports &&"));
+    }
 
     #[test]
     fn a_snap_an_authorization_plugin_and_enforced_selinux_are_named() {

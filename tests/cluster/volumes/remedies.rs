@@ -231,7 +231,7 @@ fn about_containers(lab: &Lab) {
     lab.docker("network create -d overlay --attachable net");
     sh(lab, "node01", &format!("docker run -d --name closed --network net -p 8081:80 {SLEEPER}"));
     lab.lab_ok(&["engine", "node01", "--", "network", "disconnect", "swarmnet_ports", "closed"]);
-    follow(lab, "container closed has no network", ("node01", "docker network connect"), "");
+    follow(lab, "container closed has no network", ("node01", "docker network create"), "");
 
     let socket = "-v /var/run/docker.sock:/var/run/docker.sock";
     sh(lab, "node01", "swarmnet docker-socket release");
