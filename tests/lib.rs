@@ -20,5 +20,6 @@ pub mod harness {
     pub mod probe;
     pub mod report;
     pub mod streams;
+    pub mod ufw;
     pub mod variant;
 }
