@@ -53,7 +53,7 @@ fn reaches_only_the_manager(lab: &Lab, port: &str) {
         ("/swarm/bundle", "{}"),
         ("/swarm/capture", r#"{"target":"far"}"#),
         ("/swarm/port/connect", r#"{"target":"far","port":80}"#),
-        ("/swarm/volumes/prune", r#"{"volume":"data","node":"node01"}"#),
+        ("/swarm/volumes/prune", r#"{"Volume":"data","Node":"node01"}"#),
     ] {
         assert_refused(&post(path, body), "403");
     }

@@ -171,7 +171,7 @@ pub(crate) fn rules_see_each_client_once_on_its_interface(lab: &Lab) {
     let rules = "table inet own {
         counter calls {}
         chain in { type filter hook input priority 0; tcp dport 8080 counter name calls iifname != vpn0 reject with tcp reset; }
-        chain out { type filter hook output priority 0; policy drop; oifname lo accept; ct state established accept; udp dport { 1194, 4789 } accept; tcp dport 2377 accept; }
+        chain out { type filter hook output priority 0; policy drop; oifname lo accept; ct state established,related accept; udp dport { 1194, 4789 } accept; tcp dport 2377 accept; }
     }";
     run(lab, "node01", &format!("nft '{rules}'"));
     wait_for("the refusal", || lab.sh("client", "curl -sm 2 node01:8080").code == Some(7));
