@@ -66,6 +66,13 @@ static __noinline int goes_to_input_rules(struct __sk_buff *skb, __be32 client)
 	return begin_input_check(in_dev(skb), client, mac);
 }
 
+/* True if an IPv4 packet goes to the input rules now; `flow` is 0 if the packet would begin one. */
+static __noinline int awaits_input_rules(struct __sk_buff *skb, const struct pkt *p, const struct ct_val *flow)
+{
+	return has_input_rules(skb, INPUT_IPV4) && !p->err && (!flow || is_still_new(flow, p->proto, p->tcp, p->frag)) &&
+	       goes_to_input_rules(skb, p->src);
+}
+
 /* Removes the mark from a packet that the mesh has taken, so that neither routing rules nor the task see it. */
 static __always_inline void end_input_check(struct __sk_buff *skb)
 {

@@ -183,8 +183,7 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	use = v ? ct_usable(&k, v, p) : RESELECT;
 	if (use == RESET)
 		return DROP_ENDPOINT_GONE;
-	if (is_external_ipv4(e) && !p->err && has_input_rules(skb, INPUT_IPV4) &&
-	    (use == RESELECT || (v && is_still_new(v, p->proto, p->tcp, p->frag))) && goes_to_input_rules(skb, p->src))
+	if (is_external_ipv4(e) && awaits_input_rules(skb, p, use == RESELECT ? 0 : v))
 		return PASS_ON;
 	if (use == RESELECT) {
 		if (p->err || (is_external_ipv4(e) && (is_filtered(NETFILTER_IPV4) || (!v && is_of_host(skb, p)))))
