@@ -268,7 +268,9 @@ fn reserved_addresses_belong_to_the_subnet() {
     for (text, is_valid) in [("10.0.1.2, 10.0.1.3", true), ("10.0.2.2", false), ("db", false)] {
         let mut spec = NetworkSpec::default();
         spec.labels.insert("swarmnet.reserved-addresses".to_owned(), text.to_owned());
-        let checked = check_reserved(&spec, "10.0.1.0/24".parse().unwrap());
+        let checked = Place::Network
+            .check_new(&spec.labels)
+            .and_then(|()| check_reserved(&spec, "10.0.1.0/24".parse().unwrap()));
         assert_eq!(checked.is_ok(), is_valid, "{text}");
     }
 }

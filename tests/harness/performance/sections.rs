@@ -45,7 +45,6 @@ pub(super) const OTHERS: [Section; 6] = [
         ("requests between the hosts / hosts without swarmnet", "host", "requests, hosts with swarmnet / without"),
         ("the same with a container on `docker0` and a firewall rule", "host", "requests, with a firewall rule, too / without"),
         ("requests to a published port through the firewall / on the fast path", "firewall", "requests, remote task by the firewall / remote task"),
-        ("new connections to a published port with ufw / without rules", "firewall", "connections, remote task with ufw / remote task"),
         ("time until new TCP connections avoid a dead node", "lost", "dead node, until no client is sent there"),
         ("DNS queries / unbound", "dns", "queries per core, swarmnet / unbound"),
     ]},

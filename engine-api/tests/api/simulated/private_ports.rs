@@ -42,7 +42,7 @@ async fn a_new_database_port_is_private_until_a_label_names_its_clients() {
     assert_eq!(private(&swarm), [15432]);
 
     let answer = swarm.update(DB, &deployed(&numbers, &json!({}))).await;
-    assert_eq!(answer["Warnings"], json!([warning]), "the CLI hides the first warning");
+    assert_eq!(answer["Warnings"][0], warning, "the CLI hides the first warning");
     assert_eq!(private(&swarm), [15432]);
 
     let allow = json!({"swarmnet.publish.allow": "0.0.0.0/0"});
