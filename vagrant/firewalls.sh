@@ -6,6 +6,7 @@ is_closed() { ! is_open; }
 
 reboot_node01() {
     on node01 systemctl reboot
+    # shellcheck disable=SC2154 # test.sh declares it
     wait "${process[node01]}" || true
     boot node01
     wait_for "three nodes are ready" three_ready
