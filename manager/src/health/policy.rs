@@ -97,7 +97,7 @@ fn removed(tables: &Tables, service: &Service) -> Option<Finding> {
             FindingCode::ProtectionRemoved,
             "swarm",
             what,
-            "the service runs without it",
+            "the service is less restricted than before",
             &remedy,
         )
     })

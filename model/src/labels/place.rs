@@ -51,6 +51,13 @@ impl Place {
     /// # Errors
     /// `BadLabel` for the first fault.
     pub fn check_changes(self, labels: &Labels, stored: &Labels) -> Result<(), BadLabel> {
+        for name in
+            labels.keys().filter(|name| !name.starts_with(PREFIX) && !stored.contains_key(*name))
+        {
+            if let Some(meant) = closest(&name.to_ascii_lowercase(), known_names()) {
+                return Err(BadLabel::new(name, format!("unknown; did you mean {meant}?")));
+            }
+        }
         for (name, text) in with_prefix(labels, PREFIX) {
             if stored.get(name) != Some(text) {
                 self.check_name(name)?;
@@ -96,8 +103,7 @@ impl Place {
 
     /// Returns the end of an error about an unknown name: the most similar label, or else those of its group.
     fn suggestion(self, name: &str) -> String {
-        let known = WITH_OPTIONS.into_iter().flat_map(|(place, _)| place.names());
-        if let Some(meant) = closest(name, known.copied()) {
+        if let Some(meant) = closest(name, known_names()) {
             return format!("; did you mean {meant}?");
         }
         let is_alike = |label: &&str| label.split('.').nth(1) == name.split('.').nth(1);
@@ -140,6 +146,10 @@ impl Place {
     }
 }
 
+fn known_names() -> impl Iterator<Item = &'static str> {
+    WITH_OPTIONS.into_iter().flat_map(|(place, _)| place.names()).copied()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -147,6 +157,20 @@ mod tests {
     fn labels(label: &str) -> Labels {
         let (name, text) = label.split_once('=').unwrap();
         Labels::from([(format!("{PREFIX}{name}"), text.to_owned())])
+    }
+
+    #[test]
+    fn a_typing_error_in_the_prefix_is_refused() {
+        let check = |name: &str| {
+            Place::Service.check_new(&Labels::from([(name.to_owned(), "::1".to_owned())]))
+        };
+        for name in ["swarmet.publish.allow", "Swarmnet.publish.allow", "swarmnet_publish_allow"] {
+            let error = check(name).unwrap_err().to_string();
+            assert!(error.ends_with("did you mean swarmnet.publish.allow?"), "{error}");
+        }
+        for name in ["swarm.cronjob.schedule", "swarmpit.service.deployment.autoredeploy"] {
+            assert!(check(name).is_ok(), "{name}");
+        }
     }
 
     #[test]

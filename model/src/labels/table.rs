@@ -115,8 +115,9 @@ labels! {
         ["client", "sticky sessions by client address", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
     REBALANCE: bool = "swarmnet.rebalance", value::switch, keyword,
         ["true", "moves tasks to less loaded nodes", "concepts/services.md#rebalancing"];
-    ROLLBACK_LOOSENS: bool = "swarmnet.rollback.loosen", value::switch, keyword,
-        ["true", "allows a rollback to looser restrictions", "concepts/services.md#lift-a-restriction"];
+    ROLLBACK_LOOSENS: u32 = "swarmnet.rollback.loosen",
+        |text| text.parse().map_err(|_| "use the number that the refused rollback has printed".to_owned()), keyword,
+        ["1234", "allows one rollback to looser restrictions", "concepts/services.md#lift-a-restriction"];
     SHARE_LOGINS: bool = "swarmnet.registry.share-logins", value::switch, keyword,
         ["true", "all services may use the newest login of a registry", "concepts/images.md#private-registries"];
     RESERVED_ADDRESSES: BTreeSet<Ipv4Addr> = "swarmnet.reserved-addresses", |text| value::ipv4_addresses(&list(text)), list,
@@ -164,7 +165,7 @@ options! { ServiceOptions:
     publish_prefer: Option<Locality> = PUBLISH_PREFER,
     publish_sticky: Option<()> = PUBLISH_STICKY,
     rebalance: Option<bool> = REBALANCE,
-    rollback_loosens: Option<bool> = ROLLBACK_LOOSENS,
+    rollback_loosens: Option<u32> = ROLLBACK_LOOSENS,
     schedule: Option<Schedule> = SCHEDULE,
     timezone: Option<TimeZone> = TIMEZONE,
     security_options: Option<Vec<String>> = SECURITY_OPT,

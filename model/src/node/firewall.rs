@@ -31,8 +31,8 @@ impl ClosedRange {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AcceptRule {
     Ufw,
-    /// Before a `ufw deny`, behind which it would have no effect.
-    UfwFirst,
+    /// In place of a `ufw deny`, behind which it would have no effect.
+    UfwDenied,
     Firewalld {
         zone: String,
     },
@@ -65,10 +65,9 @@ impl AcceptRule {
         };
         match self {
             Self::Ufw => format!("ufw allow {with_colon}/{protocol}"),
-            // ufw skips `prepend` if a rule has the same port and protocol. `allow` replaces just such a rule.
-            Self::UfwFirst => {
-                let rule = format!("allow {with_colon}/{protocol}");
-                format!("ufw prepend {rule} && ufw {rule}")
+            // `prepend` would come before the operator's bans. `allow` itself replaces a deny with a protocol.
+            Self::UfwDenied => {
+                format!("ufw delete deny {with_colon} && ufw allow {with_colon}/{protocol}")
             }
             Self::Firewalld { zone } => {
                 firewalld(zone, format!("--add-port={with_dash}/{protocol}"))
@@ -120,7 +119,7 @@ mod tests {
         let chain = || "input".to_owned();
         let rules = [
             AcceptRule::Ufw,
-            AcceptRule::UfwFirst,
+            AcceptRule::UfwDenied,
             AcceptRule::Firewalld { zone: zone() },
             AcceptRule::FirewalldFirst { zone: zone() },
             AcceptRule::Iptables { program: "ip6tables".to_owned(), chain: chain() },
@@ -129,7 +128,7 @@ mod tests {
         let lines = rules.map(|rule| rule.command(Protocol::Udp, 60, 61) + "\n");
         expect_test::expect![[r"
             ufw allow 60:61/udp
-            ufw prepend allow 60:61/udp && ufw allow 60:61/udp
+            ufw delete deny 60:61 && ufw allow 60:61/udp
             firewall-cmd --zone=public --add-port=60-61/udp && firewall-cmd --permanent --zone=public --add-port=60-61/udp
             firewall-cmd --zone=public --add-rich-rule='rule priority=-1 port port=60-61 protocol=udp accept' && firewall-cmd --permanent --zone=public --add-rich-rule='rule priority=-1 port port=60-61 protocol=udp accept'
             ip6tables -I input -p udp --dport 60:61 -j ACCEPT

@@ -7,6 +7,8 @@
 //! A rollback names no value, so it loosens a restriction only if a label allows that. An automatic one is not checked: it
 //! restores the previous spec whole, and `swarmnet status` names what it has loosened.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use ipnetwork::IpNetwork;
 
 use super::protection::{Protection, by_network, losses};
@@ -82,17 +84,28 @@ pub fn check_rollback(service: &Service, tables: &Tables) -> Result<(), CallErro
     let present = &service.spec;
     let previous = service.previous_spec.as_ref().unwrap_or(present);
     let loosened = loosened(present, previous, &service.private_ports, tables);
-    if loosened.is_empty() || present.options().rollback_loosens == Some(true) {
+    let consent = consent_number(&loosened, present, previous);
+    if loosened.is_empty() || present.options().rollback_loosens == Some(consent) {
         return Ok(());
     }
     let name = &present.name;
     Err(CallError::invalid(format!(
         "the rollback would loosen {} of service {name}. Deploy the previous version with the present labels \
-         instead, or roll back on purpose: docker service update --detach --label-add {}=true {name} && \
+         instead, or roll back on purpose: docker service update --detach --label-add {}={consent} {name} && \
          docker service rollback {name}",
         titles(&loosened),
         ROLLBACK_LOOSENS.name
     )))
+}
+
+/// Returns a hash of the restrictions before and after a rollback. The label stays in the spec, and must not allow a
+/// later rollback that loosens something else.
+fn consent_number(loosened: &[Restriction], present: &ServiceSpec, previous: &ServiceSpec) -> u32 {
+    let values = loosened.iter().map(|Restriction { label, .. }| {
+        (label, present.labels.get(*label), previous.labels.get(*label))
+    });
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(Vec::from_iter(values));
+    u32::try_from(hash >> u32::BITS).unwrap_or_default()
 }
 
 /// Returns what the last update or rollback of a service has removed or loosened as a side effect.

@@ -100,9 +100,9 @@ fn take_spec(tables: &Tables, service: &mut Service, next: &ServiceSpec, now: Ti
     let gets_other_data = takes_newest_data && !has_newest_data(tables, service);
     let is_repeated = is_same_version && !gets_other_data;
     // The update that allows a rollback must not become its target.
-    let allows_rollback = [&service.spec, next]
-        .map(|spec| spec.options().rollback_loosens == Some(true))
-        == [false, true]
+    let consent = next.options().rollback_loosens;
+    let allows_rollback = consent.is_some()
+        && consent != service.spec.options().rollback_loosens
         && service.previous_spec.is_some();
     if !is_repeated && !allows_rollback {
         keep_unless_failed(tables, service, now);

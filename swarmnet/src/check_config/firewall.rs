@@ -91,7 +91,7 @@ fn remedy(rule: Option<AcceptRule>, protocol: Protocol, port: u16) -> String {
     );
     match rule {
         Some(AcceptRule::Ufw) => format!("ufw {of_nodes}"),
-        Some(AcceptRule::UfwFirst) => format!("ufw prepend {of_nodes}"),
+        Some(AcceptRule::UfwDenied) => format!("ufw prepend {of_nodes}"),
         Some(rule) => rule.command(protocol, port, port),
         None => format!("insert a rule before the one that drops: {protocol} dport {port} accept"),
     }

@@ -164,7 +164,7 @@ impl Ruleset {
         // ufw has no rules for SCTP.
         if call.protocol != Protocol::Sctp && is_of_ufw(table, name, chain, call.to.port()) {
             let is_denied = name.ends_with("-user-input");
-            return Some(if is_denied { AcceptRule::UfwFirst } else { AcceptRule::Ufw });
+            return Some(if is_denied { AcceptRule::UfwDenied } else { AcceptRule::Ufw });
         }
         if table.name == "firewalld"
             && let Some(zone) = self.firewalld_zone(call)

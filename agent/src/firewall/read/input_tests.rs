@@ -179,7 +179,7 @@ fn the_line_for_ufw_comes_before_the_rule_that_drops() {
                   iptables -I INPUT -p tcp --dport 80 -j ACCEPT";
     for (rule, expected) in [
         (String::new(), "ufw allow 80/tcp"),
-        (drop("ufw-user-input"), "ufw prepend allow 80/tcp && ufw allow 80/tcp"),
+        (drop("ufw-user-input"), "ufw delete deny 80 && ufw allow 80/tcp"),
         (drop("INPUT"), manual),
     ] {
         assert_eq!(line(&ufw(&rule, ""), 80).unwrap(), expected);

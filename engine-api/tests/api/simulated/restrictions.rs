@@ -1,7 +1,7 @@
 //! No restriction is lost by a label in the wrong place, by an update that omits it, or by a rollback.
 
 use serde_json::{Value, json};
-use swarmnet_model::policy::restrictions::side_effects;
+use swarmnet_model::policy::restrictions::{check_rollback, side_effects};
 
 use super::agents::{SERVER, UNHEALTHY};
 use super::{Swarm, service};
@@ -147,15 +147,24 @@ async fn the_printed_command_rolls_back_to_the_whole_previous_version() {
     deploy(&mut swarm, &web(&json!({"version": "2", CLIENTS: "10.0.0.0/8"}))).await;
     swarm.wait(20).await;
     let path = rollback_path(&swarm).await;
-    let command = "--label-add swarmnet.rollback.loosen=true web && docker service rollback web";
-    swarm.assert_refused(&path, &web(&json!({})), 400, command).await;
+    swarm.assert_refused(&path, &web(&json!({})), 400, "web && docker service rollback web").await;
+    let tables = swarm.leader.tables();
+    let refusal = check_rollback(tables.services.values().next().unwrap(), &tables).unwrap_err();
+    let mut words = refusal.message.split(' ');
+    let number = words.find_map(|word| word.strip_prefix("swarmnet.rollback.loosen=")).unwrap();
 
     let allowed =
-        json!({"version": "2", CLIENTS: "10.0.0.0/8", "swarmnet.rollback.loosen": "true"});
+        json!({"version": "2", CLIENTS: "10.0.0.0/8", "swarmnet.rollback.loosen": number});
     deploy(&mut swarm, &web(&allowed)).await;
     let path = rollback_path(&swarm).await;
     swarm.post(&path, &web(&json!({}))).await;
     assert_eq!(swarm.get(WEB).await["Spec"]["Labels"], json!({"version": "1"}));
+
+    deploy(&mut swarm, &web(&allowed)).await;
+    let narrower = json!({CLIENTS: "10.1.0.0/16", "swarmnet.rollback.loosen": number});
+    deploy(&mut swarm, &web(&narrower)).await;
+    let path = rollback_path(&swarm).await;
+    swarm.assert_refused(&path, &web(&json!({})), 400, "the rollback would loosen").await;
     swarm.stop().await;
 }
 
