@@ -73,7 +73,8 @@ pub fn desired(inputs: &Inputs) -> State {
             && !outer.contains(&link.name)
             && !guests.contains(&link.name);
         let containers = if is_of_engine { abi::IFACE_CONTAINERS } else { 0 };
-        let (mac, flags) = (link.mac, abi::IFACE_UPLINK | local | containers);
+        let mac = link.mac;
+        let flags = abi::IFACE_UPLINK | local | containers;
         state.uplink_ifaces.insert(link.index, Iface { mac, flags, ..Iface::default() });
     }
     state.reserved = state.reserved.into_iter().take(RESERVED_MAX).collect();
