@@ -21,6 +21,7 @@ use crate::firewall::read::foreign::FirewallMode;
 use crate::firewall::read::paths::{self, Incoming, public_address};
 use crate::firewall::read::ruleset::Ruleset;
 use crate::firewall::read::{read, tc};
+use crate::firewall::write::nft_input::AFTER_INPUT_CHAIN;
 use crate::firewall::write::nft_ports::ServedPort;
 use crate::firewall::write::nft_rules::TABLE;
 use crate::netlink::diag_message::TCP;
@@ -212,13 +213,13 @@ impl HostFirewall {
         let loses_replies = is_bypassed && has_datagram_ports;
         findings.extend(self.qdisc_findings(attach, loses_replies, host));
         for family in self.families().filter(|family| filters(*family)) {
-            findings.extend(self.broken_path(family, host));
+            findings.extend(missing_forwarding(family, host));
             findings.extend(self.closed_ports(&ports, family, host));
         }
         let checks_input =
             |family: Family| netfilter & family.pick(abi::INPUT_IPV4, abi::INPUT_IPV6) != 0;
-        for family in self.families().filter(|family| checks_input(*family) && !filters(*family)) {
-            findings.extend(self.missing_table(family, host));
+        for family in self.families().filter(|family| filters(*family) || checks_input(*family)) {
+            findings.extend(missing_rules(&self.rules, family, checks_input(family), host));
         }
         let verdict = |call: Incoming<'_>, port: &ServedPort| {
             let family = Family::of(call.to.ip());
@@ -322,33 +323,6 @@ impl HostFirewall {
         findings
     }
 
-    /// Names what the way through netfilter lacks on swarmnet's side.
-    fn broken_path(&self, family: Family, host: &str) -> Option<Finding> {
-        let forwards = family.pick(sysctl::is_forwarding(), sysctl::is_forwarding6());
-        if forwards.is_ok_and(|is_on| !is_on) {
-            let what = format!("the node does not forward {family} packets");
-            let remedy = "start the Docker Engine, or: swarmnet enable-forwarding";
-            return Some(Finding::fault(
-                FindingCode::ForwardingBroken,
-                host,
-                what,
-                NO_CLIENTS,
-                remedy,
-            ));
-        }
-        self.missing_table(family, host)
-    }
-
-    fn missing_table(&self, family: Family, host: &str) -> Option<Finding> {
-        let has_table =
-            self.rules.tables.iter().any(|table| table.name == TABLE && table.sees(family));
-        (!has_table && self.rules.unread.is_none()).then(|| {
-            let what = format!("swarmnet's nft table for {family} is missing");
-            let remedy = "check the log: journalctl -u swarmnet";
-            Finding::fault(FindingCode::ForwardingBroken, host, what, NO_CLIENTS, remedy)
-        })
-    }
-
     /// Returns the best verdict of the forward rules on any client of a port, over the addresses of the host.
     fn best(&self, port: &ServedPort, family: Family) -> Option<Verdict> {
         let calls = self.calls(port, family, None);
@@ -429,6 +403,38 @@ impl HostFirewall {
     }
 }
 
+fn missing_forwarding(family: Family, host: &str) -> Option<Finding> {
+    let forwards = family.pick(sysctl::is_forwarding(), sysctl::is_forwarding6());
+    forwards.is_ok_and(|is_on| !is_on).then(|| {
+        let what = format!("the node does not forward {family} packets");
+        let remedy = "start the Docker Engine, or: swarmnet enable-forwarding";
+        Finding::fault(FindingCode::ForwardingBroken, host, what, NO_CLIENTS, remedy)
+    })
+}
+
+/// Reports that swarmnet's table is missing, or is still the one from before the host had input rules.
+fn missing_rules(
+    rules: &Ruleset,
+    family: Family,
+    checks_input: bool,
+    host: &str,
+) -> Option<Finding> {
+    if rules.unread.is_some() {
+        return None;
+    }
+    let own = rules.tables.iter().find(|table| table.name == TABLE && table.sees(family));
+    let (state, effect) = match own {
+        None => ("missing", NO_CLIENTS),
+        Some(table) if checks_input && !table.chains.contains_key(AFTER_INPUT_CHAIN) => {
+            ("out of date", "the published ports on this node do not follow its input rules")
+        }
+        Some(_) => return None,
+    };
+    let what = format!("swarmnet's nft table for {family} is {state}");
+    let remedy = "check the log: journalctl -u swarmnet";
+    Some(Finding::fault(FindingCode::ForwardingBroken, host, what, effect, remedy))
+}
+
 fn unread_finding(host: &str, why: &str) -> Finding {
     let what = format!("the rules of the firewall cannot be read: {why}");
     Finding::warning(
@@ -450,4 +456,32 @@ fn listed(names: impl IntoIterator<Item = String>) -> Option<String> {
     let more = if names.len() > NAMED_MAX { ", …" } else { "" };
     let first: Vec<String> = names.into_iter().take(NAMED_MAX).collect();
     (!first.is_empty()).then(|| first.join(", ") + more)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::firewall::read::ruleset::{Chain, Table};
+
+    fn with_own_chain(name: &str) -> Ruleset {
+        let table = Table {
+            family: Some(Family::Ipv4),
+            name: TABLE.to_owned(),
+            title: String::new(),
+            is_of_iptables: false,
+            chains: [(name.to_owned(), Chain::default())].into(),
+        };
+        Ruleset { tables: vec![table], ..Ruleset::default() }
+    }
+
+    #[test]
+    fn a_table_without_the_input_chain_is_a_fault_while_input_rules_decide() {
+        let is_fault = |rules: &Ruleset, checks_input| {
+            missing_rules(rules, Family::Ipv4, checks_input, "node01").is_some()
+        };
+        assert!(is_fault(&Ruleset::default(), false));
+        assert!(is_fault(&with_own_chain("postrouting"), true));
+        assert!(!is_fault(&with_own_chain("postrouting"), false));
+        assert!(!is_fault(&with_own_chain(AFTER_INPUT_CHAIN), true));
+    }
 }
