@@ -9,6 +9,7 @@ use crate::name::short_list;
 use crate::network::NetworkSpec;
 use crate::network::publish::PublishRules;
 use crate::service::ServiceSpec;
+use crate::view::{AssignedTask, NodeView, network};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -68,6 +69,20 @@ impl ServicePolicy {
             callers,
             egress: Protection::of(own.mode_of_egress()),
             why,
+        }
+    }
+
+    /// Returns the row of a task's service as its node knows it, without the reasons.
+    pub fn of_task(assigned: &AssignedTask, view: &NodeView) -> Self {
+        let own = assigned.policy.options();
+        let attachments = assigned.task.attachments.iter();
+        let networks = attachments.filter_map(|attachment| network(view, &attachment.network_id));
+        let modes = networks.map(|network| mode_of_callers(own, network.shown.labels.options()));
+        Self {
+            service: assigned.task.service_name.clone(),
+            callers: modes.map(Protection::of).min().unwrap_or_default(),
+            egress: Protection::of(own.mode_of_egress()),
+            why: Vec::new(),
         }
     }
 }

@@ -34,7 +34,6 @@ pub(crate) struct Restrictions {
     ports: Vec<ServicePort>,
     /// Ports of Docker's services at the migration, each with its service.
     earlier_ports: BTreeMap<NodePort, String>,
-    /// Empty unless this node is a manager whose swarm still answers.
     policies: Vec<ServicePolicy>,
     node_rules: NodeRules,
     has_bans: bool,

@@ -1,5 +1,6 @@
 //! Reads the restrictions of this node. Most come from its own files, because the managers may have gone back already.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use swarmnet_agent::dataplane::bans;
@@ -29,20 +30,30 @@ impl Restrictions {
             sleep(WRITE_DELAY_MAX)
         );
         let (_, view) = LocalState::new(&config.state_dir).last_view()?.unzip();
+        let view = view.unwrap_or_default();
         let folder = MigrationFolder::new(config);
         let inventory = folder.inventory()?.unwrap_or_default();
         let earlier_ports = inventory.service_ports().chain(folder.progress()?.ports).collect();
         let host = HostFirewall::observe().await?;
         Ok(Self {
-            ports: ports(&view.unwrap_or_default(), &listed.unwrap_or_default()),
+            ports: ports(&view, &listed.unwrap_or_default()),
             earlier_ports,
-            policies: policies.unwrap_or_default(),
+            policies: policies.unwrap_or_else(|_| policies_of_own_tasks(&view)),
             node_rules: config.host.node_rules(),
             has_bans: bans::are_stored(&config.state_dir, config.clock.now()),
             firewall: host.rules.of_operator(),
             addresses: host.addresses,
         })
     }
+}
+
+/// Only a manager with a majority can list all policies. Without that list, each node names those that it enforces.
+pub(super) fn policies_of_own_tasks(view: &NodeView) -> Vec<ServicePolicy> {
+    let live = tasks(view).filter(|assigned| assigned.task.is_live());
+    let by_service: BTreeMap<_, _> = live
+        .map(|assigned| (&assigned.task.service_name, ServicePolicy::of_task(assigned, view)))
+        .collect();
+    by_service.into_values().collect()
 }
 
 /// Returns the ports of this node, and on a manager the host-mode ports of the other nodes.

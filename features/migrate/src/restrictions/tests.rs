@@ -1,7 +1,7 @@
 use swarmnet_agent::firewall::read::from_iptables::tables;
 use swarmnet_agent::netlink::family::Family;
-use swarmnet_model::Protocol;
 use swarmnet_model::network::private_ports::PrivatePort;
+use swarmnet_model::{Item, Protocol, testing};
 
 use super::*;
 
@@ -128,5 +128,21 @@ fn only_enforced_policies_are_named() {
     assert_eq!(
         problems(&Restrictions { policies, ..node("") }),
         ["Docker Swarm would not enforce the network policy of db, mail"]
+    );
+}
+
+#[test]
+fn without_managers_a_node_names_the_policies_of_its_tasks() {
+    let task = |id: &str, service: &str, labels: &[(&str, &str)]| {
+        let mut assigned = testing::assigned(testing::task(id, service));
+        assigned.policy = testing::labels(labels);
+        Item::Task(Box::new(assigned))
+    };
+    let egress = [("swarmnet.policy.egress", "203.0.113.0/24")];
+    let tasks = [task("a", "mail", &egress), task("b", "mail", &egress), task("c", "web", &[])];
+    let policies = observe::policies_of_own_tasks(&testing::view(tasks));
+    assert_eq!(
+        problems(&Restrictions { policies, ..node("") }),
+        ["Docker Swarm would not enforce the network policy of mail"]
     );
 }
