@@ -36,8 +36,7 @@ pub fn filters_clients(
 
 /// True if the first packet of a new client passes the host's input rules.
 pub fn checks_input(rules: &NodeRules, family: Family) -> bool {
-    rules.firewall.obeys_input_rules()
-        && rules.firewall.filters(rules.foreign_rules.input_families.contains(&family))
+    rules.firewall.checks_input(rules.foreign_rules.input_families.contains(&family))
 }
 
 /// True if the host's processes reach published ports without the socket hook's shortcut, so that the

@@ -46,6 +46,11 @@ impl FirewallMode {
         }
     }
 
+    /// True if the first packet of a new client passes the input hook.
+    pub fn checks_input(self, has_input_rules: bool) -> bool {
+        self.obeys_input_rules() && self.filters(has_input_rules)
+    }
+
     /// True if the host's input rules apply to the clients.
     pub fn obeys_input_rules(self) -> bool {
         matches!(self, Self::Auto | Self::Always)

@@ -63,7 +63,7 @@ impl Ruleset {
 
     /// True if new clients pass the input rules.
     pub fn checks_input(&self, mode: FirewallMode, family: Family) -> bool {
-        mode.obeys_input_rules() && mode.filters(self.has_input_rules(family))
+        mode.checks_input(self.has_input_rules(family))
     }
 
     /// Returns the ports that are certainly closed at all `addresses`, which come with their interfaces.
