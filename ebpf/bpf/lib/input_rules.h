@@ -66,11 +66,19 @@ static __noinline int goes_to_input_rules(struct __sk_buff *skb, __be32 client)
 	return begin_input_check(in_dev(skb), client, mac);
 }
 
-/* True if an IPv4 packet goes to the input rules now; `flow` is 0 if the packet would begin one. */
-static __noinline int awaits_input_rules(struct __sk_buff *skb, const struct pkt *p, const struct ct_val *flow)
+static __noinline int check_new_client(struct __sk_buff *skb, const struct pkt *p, const struct ct_val *flow)
 {
 	return has_input_rules(skb, INPUT_IPV4) && !p->err && (!flow || is_still_new(flow, p->proto, p->tcp, p->frag)) &&
 	       goes_to_input_rules(skb, p->src);
+}
+
+/* True if an IPv4 packet goes to the input rules now; `flow` is 0 if the packet would begin one. */
+static __always_inline int awaits_input_rules(struct __sk_buff *skb, const struct pkt *p, const struct ct_val *flow)
+{
+	/* The segments of an open connection pay for no call. */
+	if (flow && p->proto == IPPROTO_TCP && !(p->tcp & TCP_SYN))
+		return 0;
+	return check_new_client(skb, p, flow);
 }
 
 /* Removes the mark from a packet that the mesh has taken, so that neither routing rules nor the task see it. */
