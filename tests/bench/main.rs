@@ -77,6 +77,7 @@ const TABLES: &[(&str, Measure)] = &[
     ("nics-emulated", Measure::Counted(nics::counted::measure)),
     ("dns", Measure::Lab(dns::measure)),
     ("path-versions", Measure::Versions(path_versions::measure)),
+    ("ufw-versions", Measure::Versions(path_versions::measure_with_ufw)),
     ("failover-versions", Measure::Versions(failover::compare_versions)),
     ("dns-versions", Measure::Versions(dns::compare_versions)),
 ];
