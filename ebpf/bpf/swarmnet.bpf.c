@@ -48,6 +48,8 @@ struct abi_enums {
 	enum probe_kind probe_kind;
 	enum probe_time probe_time;
 	enum injected injected;
+	enum node_encryption node_encryption;
+	enum tunnel_tos tunnel_tos;
 	enum direct_time direct_time;
 	enum direct_limit direct_limit;
 	enum direct_step direct_step;

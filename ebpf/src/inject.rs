@@ -6,13 +6,15 @@ use std::os::fd::{AsFd as _, OwnedFd};
 
 use nix::sys::socket::{setsockopt, sockopt};
 
-use crate::abi::{Be32, INJECT_MAC, INJECT_SAMPLE, VMAC, VNI_MESH_RET, VNI_PROBE};
+use crate::abi::{Be32, ETH_PROBE, INJECT_MAC, INJECT_SAMPLE, VMAC, VNI_MESH_RET, VNI_PROBE};
 use crate::alias::node_alias;
 use crate::map::{Conf, Maps, Peers, Unanswered};
 use crate::packet_socket;
 
 /// Send buffer. Packets count against it while they wait for ARP, or in the queue of an interface.
 const BUFFER_BYTES: usize = 16 << 20;
+const ETH_IPV4: u16 = 0x0800;
+const ETH_IPV6: u16 = 0x86dd;
 
 /// Socket for injected packets. Each call fails if its interface is gone, or a map cannot be read.
 #[derive(Debug)]
@@ -34,7 +36,7 @@ impl Injector {
     /// # Errors
     /// See [`Injector`].
     pub fn to_task(&self, ifindex: u32, mac: [u8; 6], packet: &[u8]) -> io::Result<()> {
-        self.send(ifindex, &[mac, VMAC].concat(), packet)
+        self.send(ifindex, &[mac, VMAC].concat(), ethertype_of(packet), packet)
     }
 
     /// Sends a packet to the client of a published port, as the reply of a backend on `node`.
@@ -50,13 +52,17 @@ impl Injector {
     /// # Errors
     /// See [`Injector`].
     pub fn to_node(&self, maps: &Maps, node: u32, vni: u32, packet: &[u8]) -> io::Result<()> {
-        let conf = maps.get::<Conf>(&0).map_err(io::Error::other)?.unwrap_or_default();
-        let node = u16::try_from(node).map_err(io::Error::other)?;
-        self.send(
-            conf.host_if,
-            &[&INJECT_MAC[..], &node.to_ne_bytes(), &vni.to_ne_bytes()].concat(),
-            packet,
-        )
+        self.inject(maps, node, vni, ethertype_of(packet), packet)
+    }
+
+    /// Sends a message, which begins with a `ProbeHeader`, through the tunnel to the node with this address.
+    ///
+    /// # Errors
+    /// See [`Injector`]; `NotFound` for an unknown node.
+    pub fn send_message(&self, maps: &Maps, addr: IpAddr, message: &[u8]) -> io::Result<()> {
+        let peer = maps.get::<Peers>(&Be32::new(node_alias(addr))).map_err(io::Error::other)?;
+        let node = peer.ok_or(io::ErrorKind::NotFound)?.node;
+        self.inject(maps, node, VNI_PROBE, ETH_PROBE, message)
     }
 
     /// Starts a probe of the direct path that this packet would take to `node`. The packet reaches
@@ -92,9 +98,27 @@ impl Injector {
         self.to_node(maps, node, VNI_PROBE, &[0; 20])
     }
 
-    fn send(&self, ifindex: u32, macs: &[u8], packet: &[u8]) -> io::Result<()> {
-        let is_ipv6 = packet.first().is_some_and(|first| first >> 4 == 6);
-        let ethertype = if is_ipv6 { [0x86, 0xdd] } else { [0x08, 0] };
-        packet_socket::send_on(self.0.as_fd(), ifindex, &[macs, &ethertype, packet].concat())
+    fn inject(
+        &self,
+        maps: &Maps,
+        node: u32,
+        vni: u32,
+        ethertype: u16,
+        packet: &[u8],
+    ) -> io::Result<()> {
+        let conf = maps.get::<Conf>(&0).map_err(io::Error::other)?.unwrap_or_default();
+        let node = u16::try_from(node).map_err(io::Error::other)?;
+        let header = [&INJECT_MAC[..], &node.to_ne_bytes(), &vni.to_ne_bytes()].concat();
+        self.send(conf.host_if, &header, ethertype, packet)
     }
+
+    fn send(&self, ifindex: u32, macs: &[u8], ethertype: u16, packet: &[u8]) -> io::Result<()> {
+        let frame = [macs, &ethertype.to_be_bytes(), packet].concat();
+        packet_socket::send_on(self.0.as_fd(), ifindex, &frame)
+    }
+}
+
+fn ethertype_of(packet: &[u8]) -> u16 {
+    let is_ipv6 = packet.first().is_some_and(|first| first >> 4 == 6);
+    if is_ipv6 { ETH_IPV6 } else { ETH_IPV4 }
 }

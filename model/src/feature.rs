@@ -49,6 +49,8 @@ pub enum Feature {
     LiftedRestrictions,
     /// The leader records the database ports of `docker stack deploy`, and restricts them in the views.
     PrivatePorts,
+    /// All traffic between two nodes is encrypted if one of them has a public address.
+    EncryptedNodes,
 }
 
 /// Row of the table of features.
@@ -68,6 +70,7 @@ impl Feature {
         Self::LostNodeProbes,
         Self::LiftedRestrictions,
         Self::PrivatePorts,
+        Self::EncryptedNodes,
     ];
 
     pub(crate) fn row(self) -> FeatureRow {
@@ -89,6 +92,11 @@ impl Feature {
             Self::PrivatePorts => {
                 FeatureRow { title: "private database ports", level: Level(43), release: "0.6" }
             }
+            Self::EncryptedNodes => FeatureRow {
+                title: "encrypted paths between nodes",
+                level: Level(44),
+                release: "0.6",
+            },
         }
     }
 }

@@ -414,7 +414,7 @@ codes! {
         BansUnreadable = "bans-unreadable", "a list of bans cannot be read",
             message: "the bans in /var/lib/swarmnet/bans.json cannot be read",
             fix: "`swarmnet ban replace --list LIST FILE`";
-        CannotEncrypt = "cannot-encrypt", "a node cannot take part in encrypted networks",
+        CannotEncrypt = "cannot-encrypt", "a node cannot encrypt",
             message: "this node cannot encrypt: its kernel has no WireGuard",
             cause: "the module is not installed",
             fix: "install the kernel's modules; `modprobe wireguard`",
@@ -424,9 +424,9 @@ codes! {
             message: "this node cannot encrypt: the network namespace swarmnet …",
             cause: "another program uses this name",
             fix: "remove its device, or the namespace: `ip netns del swarmnet`";
-        NotEncrypted = "not-encrypted", "unencrypted networks use public addresses",
-            message: "network ingress is not encrypted, and node01, node02 communicate over public addresses",
-            fix: "join the nodes over a private network, or [encrypt every network](../concepts/security.md#encrypted-networks)";
+        NotEncrypted = "not-encrypted", "nodes still talk in clear text after an upgrade, a migration or a new setting",
+            message: "the traffic of node01, node02 with other nodes is not encrypted yet",
+            fix: "upgrade all nodes, load WireGuard and open 7946/udp; see [encryption between nodes](../concepts/security.md#encryption-between-nodes)";
     }
     "Network policy" {
         PolicyInvalid = "policy-invalid", "a policy label is invalid",

@@ -52,6 +52,8 @@ pub fn settings() -> Settings {
         data_path_port: DATA_PATH_PORT,
         ingress: None,
         encryption: Default::default(),
+        encryption_mode: Default::default(),
+        has_automatic_direct_routing: false,
         uses_policy: false,
         uses_rendezvous: false,
         egress_sources: Default::default(),
@@ -70,6 +72,7 @@ pub fn peer(id: &str, last: u8) -> Peer {
         zones: Default::default(),
         own_addresses: Default::default(),
         floating: Default::default(),
+        switch: None,
         routes_directly: false,
     }
 }

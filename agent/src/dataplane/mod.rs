@@ -94,6 +94,7 @@ struct Inner {
     egress_sources: watch::Receiver<SourceAddresses>,
     closed_ranges: watch::Sender<Vec<ClosedRange>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
+    encrypted_peers: watch::Sender<BTreeSet<NodeId>>,
     owners: watch::Sender<Vec<Owner>>,
     floating: FloatingAddresses,
     files: TaskFiles,
@@ -148,6 +149,10 @@ impl Wiring for DataPlane {
 
     fn closed_ranges(&self) -> watch::Receiver<Vec<ClosedRange>> {
         self.inner.closed_ranges.subscribe()
+    }
+
+    fn encrypted_peers(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.inner.encrypted_peers.subscribe()
     }
 
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {

@@ -77,6 +77,7 @@ impl DataPlane {
             egress_sources: published.egress_sources.subscribe(),
             closed_ranges: watch::Sender::default(),
             encryption: published.encryption.clone(),
+            encrypted_peers: published.encrypted_peers.clone(),
             owners: watch::Sender::default(),
             journal: Arc::clone(&journal),
             pool,

@@ -228,6 +228,7 @@ pub fn describe(
         devices,
         egress_sources,
         closed_ranges: Vec::new(),
+        encrypted_peers: Default::default(),
         host_network: Some(host_network),
         extensions: Extensions::new(),
     }
@@ -365,6 +366,7 @@ mod tests {
                 certificate: None,
                 data_path_addr: None,
                 encryption: None,
+                encrypted_peers: {},
                 volumes: NodeVolumes {
                     local: {},
                     empty: {},

@@ -6,13 +6,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::abi::{
-    Be16, Be32, Floating, IntoBytes as _, NODE_ENCRYPTED, NodeProbes, PORT_OF_HOST, PROBE_QUERY,
-    PROBE_SILENT_MS, PortKey,
+    Be16, Be32, CtKey, Floating, IntoBytes as _, NODE_ENCRYPTED, NodeProbes, PORT_OF_HOST,
+    PROBE_QUERY, PROBE_SILENT_MS, PortKey,
 };
 use swarmnet_ebpf::map::{FloatingMap, FloatingSeen, MapError, Maps, Peers, Ports, Unanswered};
 use swarmnet_model::Timestamp;
 
-use super::adopt::{self, Adopted};
+use super::adopt;
 use super::backends::BackendNodes;
 use super::channel::Sender;
 use super::copies::{COPIES_MAX, Copies};
@@ -81,7 +81,7 @@ pub(super) struct Address {
     /// Address of this node at which pings arrive although the ports are closed there.
     closed_anchor: Option<(Ipv4Addr, Instant)>,
     /// Connections whose replies still go to the previous holder.
-    adopted: Vec<Adopted>,
+    adopted: Vec<CtKey>,
     /// True if this node held the address at the last tick.
     held: bool,
     opened: Instant,
@@ -320,7 +320,7 @@ impl Address {
             self.adopted = Vec::new();
         } else if role != Role::Taking {
             let some = self.adopted.split_off(self.adopted.len().saturating_sub(LED_PER_TICK));
-            adopt::lead_replies(tick.maps, tick.desired, tick.sender, some)?;
+            adopt::lead_replies(tick.maps, tick.sender, some)?;
         }
         Ok(())
     }

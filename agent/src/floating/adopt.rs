@@ -15,14 +15,10 @@ use super::connection::{Ends, Route};
 use super::copier::node_keys;
 use super::desired::{Desired, NodeKey, address_key, node_key};
 use crate::netlink::diag_message::TCP;
-use crate::probe::frame::{ETH_IPV4, encapsulated};
 use crate::probe::segment::empty_ack;
 
 /// Address that only a default route leads to (RFC 5737).
 const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
-
-/// Flow of a connection of the previous holder, with the node of its backend.
-pub(super) type Adopted = (CtKey, NodeKey);
 
 /// Writes the entries for the clients' packets. With `replaces`, flows from an earlier time as holder go.
 pub(super) fn write_flows(
@@ -32,7 +28,7 @@ pub(super) fn write_flows(
     connections: Vec<(Ends, Route)>,
     previous: Option<NodeKey>,
     replaces: bool,
-) -> Result<Vec<Adopted>, MapError> {
+) -> Result<Vec<CtKey>, MapError> {
     let interface = desired.addresses.get(&address).and_then(|candidacy| candidacy.interface);
     let ifindex =
         interface.map(|interface| interface.index).or_else(|| public_interface(maps, address));
@@ -70,7 +66,7 @@ pub(super) fn write_flows(
         conntrack::add(maps, &key, &flow)?;
         // If this map is full, the copier reads all flows.
         let _is_full = maps.set::<FloatingFlows>(&key, &flow.service_index);
-        adopted.push((key, route.node));
+        adopted.push(key);
     }
     Ok(adopted)
 }
@@ -148,12 +144,10 @@ fn backends(
 /// writes the entry for replies, and shows the backend's node the new entry node.
 pub(super) fn lead_replies(
     maps: &Maps,
-    desired: &Desired,
     sender: &Sender,
-    adopted: Vec<Adopted>,
+    adopted: Vec<CtKey>,
 ) -> Result<(), MapError> {
-    let mut encrypted = None;
-    for (key, node) in adopted {
+    for key in adopted {
         let Some(flow) = maps.get::<Ct>(&key)?.filter(|flow| is_open(flow, now_s())) else {
             continue;
         };
@@ -173,14 +167,8 @@ pub(super) fn lead_replies(
             (flow.new_server_addr, flow.new_server_port),
         ]
         .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
-        let datagram =
-            encapsulated(abi::VNI_MESH_FWD, abi::VMAC, ETH_IPV4, &empty_ack(client, task));
-        if flow.node & abi::NODE_ENCRYPTED != 0 {
-            if let Ok(sender) = encrypted.get_or_insert_with(Sender::encrypted) {
-                sender.send_datagram(node.addr().into(), &datagram);
-            }
-        } else if let Some((to, _)) = desired.nodes.get(&node).filter(|_| flow.node != 0) {
-            sender.send_datagram(*to, &datagram);
+        if flow.node != 0 {
+            sender.send_to_backend(flow.node, &empty_ack(client, task));
         }
     }
     Ok(())

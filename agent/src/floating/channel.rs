@@ -2,21 +2,21 @@
 //! connectivity test: no further port is open, and the programs accept them only from nodes.
 
 use std::io::{self, Read as _};
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr};
 
 use nix::sys::socket::{setsockopt, sockopt};
 use socket2::Socket;
-use swarmnet_ebpf::abi::{Be32, ETH_PROBE, Plain as _, ProbeHeader};
+use swarmnet_ebpf::abi::{Be32, ETH_PROBE, IntoBytes as _, Plain as _, ProbeHeader, VNI_MESH_FWD};
+use swarmnet_ebpf::inject::Injector;
+use swarmnet_ebpf::map::Maps;
 use swarmnet_ebpf::packet_socket;
 
 use super::desired::{NodeKey, Tunnel};
 use super::frames::ETHERNET_BYTES;
-use crate::netlink::tunnel_namespace::INNER_PORT;
-use crate::probe::{frame, path};
 
 /// Longest body of a message, which then fits into an IPv6 packet of 1,280 bytes.
 pub(super) const BODY_BYTES_MAX: usize = 1_152;
-/// Buffer of each socket. Datagrams to a failed node wait in it for ARP, and must not block the others.
+/// Buffer for the messages that arrive between two ticks.
 const BUFFER_BYTES: usize = 4 << 20;
 
 pub(super) struct Message {
@@ -26,36 +26,32 @@ pub(super) struct Message {
     pub(super) body: Vec<u8>,
 }
 
+/// Sends through the programs, which know whether the traffic with a node is encrypted. A refusal counts as a loss on
+/// the way.
 pub(super) struct Sender {
-    socket: UdpSocket,
-    port: u16,
+    injector: Injector,
+    maps: Maps,
 }
 
 impl Sender {
-    pub(super) async fn open(tunnel: Tunnel) -> io::Result<Self> {
-        Self::new(path::bind(tunnel.own).await?, tunnel.port)
-    }
-
-    /// Opens a sender inside the encrypted tunnel, where nodes have their keys as addresses.
-    pub(super) fn encrypted() -> io::Result<Self> {
-        Self::new(path::bind_encrypted()?, INNER_PORT)
-    }
-
-    fn new(socket: tokio::net::UdpSocket, port: u16) -> io::Result<Self> {
-        setsockopt(&socket, sockopt::SndBufForce, &BUFFER_BYTES)?;
-        Ok(Self { socket: socket.into_std()?, port })
+    pub(super) fn open(maps: Maps) -> io::Result<Self> {
+        Ok(Self { injector: Injector::open()?, maps })
     }
 
     /// Sends a message; only a query needs the `key` of its address.
     pub(super) fn send(&self, to: IpAddr, kind: u8, key: Be32, body: &[u8]) {
-        let header = frame::datagram(kind, key.addr().to_bits().into(), 0, 0);
-        self.send_datagram(to, &[&header, body].concat());
+        let header =
+            ProbeHeader { kind, test: key.addr().to_bits().into(), ..ProbeHeader::default() };
+        let message = [header.as_bytes(), body].concat();
+        if let Err(error) = self.injector.send_message(&self.maps, to, &message) {
+            tracing::trace!(%error, %to, "sending to a node about a floating address");
+        }
     }
 
-    /// Sends a VXLAN datagram. A refusal counts as a loss on the way.
-    pub(super) fn send_datagram(&self, to: IpAddr, datagram: &[u8]) {
-        if let Err(error) = self.socket.send_to(datagram, (to, self.port)) {
-            tracing::trace!(%error, %to, "sending to a node about a floating address");
+    /// Sends a client's packet to the node with this index, as its entry node.
+    pub(super) fn send_to_backend(&self, node: u32, packet: &[u8]) {
+        if let Err(error) = self.injector.to_node(&self.maps, node, VNI_MESH_FWD, packet) {
+            tracing::trace!(%error, node, "announcing a connection to a floating address");
         }
     }
 }

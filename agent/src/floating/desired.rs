@@ -41,7 +41,6 @@ impl Desired {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tunnel {
     pub own: IpAddr,
-    pub port: u16,
     /// Index of the VXLAN device.
     pub ifindex: u32,
     /// Index of the interface with the node's address.

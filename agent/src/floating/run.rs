@@ -65,9 +65,9 @@ pub(crate) async fn run(
         if let Some((desired, maps)) = active {
             let ticked = match &mut running {
                 Some(elections) => elections.tick(&desired, &maps, &handle, clock()),
-                None => Elections::open(desired.tunnel, maps)
-                    .await
-                    .map(|elections| running = Some(elections)),
+                None => {
+                    Elections::open(desired.tunnel, maps).map(|elections| running = Some(elections))
+                }
             };
             failure = failure.or(ticked.err());
         }
@@ -117,15 +117,15 @@ struct Elections {
 }
 
 impl Elections {
-    async fn open(tunnel: Tunnel, maps: Maps) -> Result<Self, FloatingError> {
-        let sender = Sender::open(tunnel).await?;
+    fn open(tunnel: Tunnel, maps: Maps) -> Result<Self, FloatingError> {
+        let sender = Sender::open(maps.clone())?;
         let receiver = Receiver::open(tunnel)?;
         let held = watch::Sender::default();
         let mut copier = JoinSet::new();
         copier.spawn(copier::run(
-            maps,
+            maps.clone(),
             node_key(tunnel.own),
-            Sender::open(tunnel).await?,
+            Sender::open(maps)?,
             held.subscribe(),
         ));
         Ok(Self {

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, gateway6, task_mac};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::encrypted_mtu;
+use swarmnet_model::network::node_encryption::encrypts_nodes;
 use swarmnet_model::view::{NetworkItem, assigned, network};
 use swarmnet_model::{ItemKey, NetworkId, TaskId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -179,8 +180,12 @@ impl Plugin {
         task: &TaskId,
     ) -> Result<NetworkProperties, PluginError> {
         let clear_mtu = *self.mtu.borrow();
-        let default_mtu = |encrypted| if encrypted { encrypted_mtu(clear_mtu) } else { clear_mtu };
         let views = self.views.borrow();
+        let has_encrypted_nodes =
+            views.as_ref().is_some_and(|received| encrypts_nodes(&received.view));
+        let default_mtu = |encrypted| {
+            if encrypted || has_encrypted_nodes { encrypted_mtu(clear_mtu) } else { clear_mtu }
+        };
         let NetworkKind::Overlay(id) = kind else {
             let view = views.as_ref().map(|received| &*received.view);
             let encrypted = view.is_some_and(|view| {
@@ -199,7 +204,12 @@ impl Plugin {
             return Err(PluginError::Ended { network: network.name.clone() });
         }
         let NetworkItem { vni, internal, encrypted, mtu, .. } = *network;
-        let mtu = mtu.unwrap_or_else(|| default_mtu(encrypted));
+        let mtu = match mtu {
+            // Only the MTU of an encrypted network leaves room for WireGuard.
+            Some(mtu) if has_encrypted_nodes && !encrypted => encrypted_mtu(mtu),
+            Some(mtu) => mtu,
+            None => default_mtu(encrypted),
+        };
         // On a narrower path, the outer packets are fragmented.
         let mtu = if network.subnet.ipv6.is_some() { mtu.max(IPV6_MTU_MIN) } else { mtu };
         Ok(NetworkProperties { vni: vni.get(), internal, encrypted, mtu, later_mtu: None })

@@ -25,10 +25,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream;
-use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED};
+use swarmnet_ebpf::abi::{Be32, ENCRYPTION_OFF, NODE_ENCRYPTED};
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::inject::Injector;
-use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
+use swarmnet_ebpf::map::{Heard, MapError, Maps, Nodes, Peers, Probes};
 use swarmnet_model::ProbeReport;
 use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
@@ -129,8 +129,9 @@ async fn report(inputs: &ProbeInputs, number: u64) -> Result<ProbeReport, String
     };
     let has_key = peer(view, &received.node_id).is_some_and(|own| own.tunnel_key.is_some());
     let with_key = others().filter(|peer| has_key && peer.tunnel_key.is_some()).collect();
+    let in_clear_text = others().filter(|peer| !is_encrypted(&maps, peer)).collect();
     let (paths, encrypted_paths) = tokio::join!(
-        test_all(settings(false, data_path_port(view), mtu), others().collect()),
+        test_all(settings(false, data_path_port(view), mtu), in_clear_text),
         test_all(settings(true, INNER_PORT, encrypted_mtu), with_key),
     );
     Ok(ProbeReport {
@@ -141,6 +142,13 @@ async fn report(inputs: &ProbeInputs, number: u64) -> Result<ProbeReport, String
         encrypted_paths,
         ..ProbeReport::default()
     })
+}
+
+/// True if the programs encrypt all traffic to a node.
+fn is_encrypted(maps: &Maps, peer: &Peer) -> bool {
+    let index = maps.get::<Peers>(&Be32::new(node_alias(peer.addr))).ok().flatten();
+    let entry = index.and_then(|index| maps.get::<Nodes>(&index.node).ok()?);
+    entry.is_some_and(|node| node.encryption != ENCRYPTION_OFF)
 }
 
 async fn test_all(settings: path::TestSettings, peers: Vec<Peer>) -> Vec<PathFound> {

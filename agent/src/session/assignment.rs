@@ -146,6 +146,7 @@ mod tests {
                 zones: Default::default(),
                 own_addresses: Default::default(),
                 floating: Default::default(),
+                switch: None,
                 routes_directly: false,
             })
         };

@@ -36,7 +36,7 @@ use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::node::firewall::ClosedRange;
 use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::rules::local_volumes;
-use swarmnet_model::{Backoff, NodeCertificate, NodeDescription, NodeView};
+use swarmnet_model::{Backoff, NodeCertificate, NodeDescription, NodeId, NodeView};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::view::Incoming;
 use swarmnet_proto::{document, v1};
@@ -300,6 +300,7 @@ impl Sessions {
             mount_records: self.parts.mount_records.clone(),
             egress_sources: wiring.egress_sources(),
             closed_ranges: wiring.closed_ranges(),
+            encrypted_peers: wiring.encrypted_peers(),
             host_network: wiring.floating().host(),
         }
     }
@@ -318,6 +319,7 @@ struct NodeFactChannels {
     mount_records: watch::Receiver<MountRecords>,
     egress_sources: watch::Receiver<SourceAddresses>,
     closed_ranges: watch::Receiver<Vec<ClosedRange>>,
+    encrypted_peers: watch::Receiver<BTreeSet<NodeId>>,
     host_network: watch::Receiver<HostNetwork>,
 }
 
@@ -331,6 +333,7 @@ impl NodeFactChannels {
         let mut description = describe(daemon, facts, self.read(), previous);
         description.volumes.unnamed = self.mount_records.borrow_and_update().report();
         description.closed_ranges.clone_from(&self.closed_ranges.borrow_and_update());
+        description.encrypted_peers.clone_from(&self.encrypted_peers.borrow_and_update());
         description
     }
 
@@ -472,6 +475,7 @@ impl SessionCalls {
                 changed = node_facts.routes.changed() => changed,
                 changed = node_facts.certificate.changed() => changed,
                 changed = node_facts.encryption.changed() => changed,
+                changed = node_facts.encrypted_peers.changed() => changed,
                 changed = node_facts.devices.changed() => changed,
                 changed = node_facts.mount_records.changed() => changed,
                 changed = node_facts.egress_sources.changed() => changed,

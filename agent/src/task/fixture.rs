@@ -83,6 +83,7 @@ pub(crate) struct FakeWiring {
     egress_sources: watch::Sender<SourceAddresses>,
     closed_ranges: watch::Sender<Vec<ClosedRange>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
+    encrypted_peers: watch::Sender<BTreeSet<NodeId>>,
     floating: FloatingAddresses,
     released: Mutex<Vec<TaskId>>,
     /// True if no reservation can be stored.
@@ -119,6 +120,10 @@ impl Wiring for FakeWiring {
 
     fn closed_ranges(&self) -> watch::Receiver<Vec<ClosedRange>> {
         self.closed_ranges.subscribe()
+    }
+
+    fn encrypted_peers(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.encrypted_peers.subscribe()
     }
 
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {

@@ -156,6 +156,9 @@ pub trait Wiring: Send + Sync + 'static {
     /// Returns the report on this node's encrypted tunnel.
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>>;
 
+    /// Returns the nodes to which this one has switched from clear text to encryption.
+    fn encrypted_peers(&self) -> watch::Receiver<BTreeSet<NodeId>>;
+
     /// Returns the handle of the floating addresses.
     fn floating(&self) -> &FloatingAddresses;
 

@@ -21,6 +21,17 @@ enum node_flag {
 	NODE_ENCRYPTED = 4096,
 };
 
+/* Encryption of all traffic with a node. Its clear tunnel then runs through WireGuard, too. */
+enum node_encryption {
+	ENCRYPTION_OFF = 0,
+	ENCRYPTION_STARTED = 1,  /* this node encrypts, and still accepts clear text */
+	ENCRYPTION_REQUIRED = 2,
+};
+
+enum tunnel_tos {
+	TOS_OF_CLEAR_TUNNEL = 0x20, /* inside WireGuard: the outer packet belongs to the clear tunnel */
+};
+
 enum iface_flag {
 	IFACE_GW = 1,        /* gateway attachment */
 	IFACE_INTERNAL = 2,  /* no way out (the gateway exists only for published ports) */
@@ -123,8 +134,10 @@ struct node {
 	struct addr6 src6, addr6; /* outer addresses in a swarm by IPv6; `src` and `addr` are then aliases */
 	__u32 direct; /* device on which the programs may try direct routing; 0: none */
 	__u32 obstacle; /* enum direct_obstacle: why `direct` is 0; no program reads it */
+	__u16 is_private_only; /* 1: direct frames may have only private addresses */
+	__u16 encryption;      /* enum node_encryption */
 };
-SWN_SIZE(node, 56);
+SWN_SIZE(node, 60);
 
 struct vni {
 	__u32 flags; /* enum vni_flag */

@@ -20,6 +20,7 @@ enum probe_kind { /* frames in VNI_PROBE; the ethertype is SWN_ETH_PROBE */
 enum injected {
 	INJECT_SAMPLE = 0x1000000,       /* the direct path of this packet needs a probe */
 	INJECT_DIRECT_PROBE = 0x2000000, /* this probe has arrived without the tunnel */
+	INJECT_FOR_AGENT = 0x4000000,    /* this message has arrived through WireGuard */
 };
 
 /* Mode of the programs: the constant `swn_test`. */

@@ -13,6 +13,7 @@
 #include "lib/ipv6/packet6.h"
 #include "lib/policy/tag.h"
 #include "lib/router.h"
+#include "lib/tunnel.h"
 
 #define VXLAN_HAS_VNI 0x08000000u
 #define ECN_MARKED 1 /* the congestion mark must move to the inner packet, which the VXLAN device does */
@@ -163,7 +164,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	if (*vni == VNI_PROBE || !holder)
 		return 0;
 	peer = table_lookup(peers, &o.ip.saddr);
-	if (!peer || peer->ipv6)
+	if (!peer || peer->ipv6 || refuses_clear_text(peer->node))
 		return 0;
 	/*
 	 * Nearly all frames arrive on the device with this node's address, which is no local

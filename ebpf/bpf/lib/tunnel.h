@@ -19,6 +19,21 @@ static __always_inline int would_leak(const struct iface *ifc, __u32 node_index)
 	return node_index && ifc->flags & IFACE_ENCRYPTED && !is_encrypted(node_index);
 }
 
+static __always_inline int came_through_wireguard(struct __sk_buff *skb)
+{
+	struct conf *c = the_conf();
+
+	return c && c->wx_if && in_dev(skb) == c->wx_if;
+}
+
+/* True if this node takes no clear text from a node. A trace arrives at the clear tunnel in any case. */
+static __always_inline int refuses_clear_text(__u32 node_index)
+{
+	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
+
+	return n && n->encryption == ENCRYPTION_REQUIRED && !is_traced();
+}
+
 /* Records the program's action in test builds and packet traces. */
 static __always_inline void note(__u32 action, __u32 ifindex, __u32 vni, __be32 remote)
 {
@@ -129,7 +144,10 @@ static __always_inline __u32 tunnel_hash(struct __sk_buff *skb)
 	return (bpf_get_hash_recalc(skb) >> 24) * 0x01000001 | 0x10000;
 }
 
-/* Sends the frame to a node through the VXLAN device of its tunnel. */
+/*
+ * Sends the frame to a node through the VXLAN device of its tunnel. If all traffic with the node is encrypted, the
+ * frames of the clear tunnel take the other device, with a mark. So flows keep their node index when a pair switches.
+ */
 static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vni)
 {
 	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
@@ -140,10 +158,15 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 
 	if (!n || !c)
 		DROP(DROP_NO_ENDPOINT);
-	device = is_encrypted(node_index) ? c->wx_if : c->vx_if;
-	if (is_encrypted(node_index) && !device)
+	if ((is_encrypted(node_index) || n->encryption) && !c->wx_if)
 		DROP(DROP_ENCRYPT_REQUIRED);
-	if (!n->addr)
+	if (n->encryption && !is_traced()) {
+		key.tunnel_tos = TOS_OF_CLEAR_TUNNEL;
+		node_index |= NODE_ENCRYPTED;
+		n = bpf_map_lookup_elem(&nodes, &node_index);
+	}
+	device = is_encrypted(node_index) ? c->wx_if : c->vx_if;
+	if (!n || !n->addr)
 		DROP(DROP_NO_ENDPOINT);
 	key.tunnel_id = vni;
 	key.remote[0] = bpf_ntohl(n->addr);
@@ -178,7 +201,8 @@ static __always_inline __be32 alias_of_peer(const struct addr6 *addr)
 struct tunnel_source {
 	__u32 vni;
 	__be32 remote; /* address, or alias */
-	__u32 ipv6;
+	__u16 ipv6;
+	__u16 tos;
 };
 
 /* Reads the outer packet of a frame; returns 0 or a drop reason. */
@@ -200,6 +224,7 @@ static __noinline int tunnel_source(struct __sk_buff *skb, struct tunnel_source 
 	    bpf_skb_get_tunnel_key(skb, (void *)&key, SHORT_KEY, BPF_F_TUNINFO_IPV6))
 		return DROP_VTEP_NO_KEY;
 	from->vni = key.tunnel_id;
+	from->tos = key.tunnel_tos;
 	from->remote = from->ipv6 ? alias_of_peer((void *)key.remote) : bpf_htonl(key.remote[0]);
 	return 0;
 }

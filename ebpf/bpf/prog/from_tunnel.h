@@ -170,14 +170,6 @@ static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from, 
 	return net_overlay(skb, &p, vni, from);
 }
 
-/* Returns the index of a frame's sender, for the tunnel that the frame came through. */
-static __always_inline __u32 sender_index(struct __sk_buff *skb, const struct peer *peer)
-{
-	struct conf *c = the_conf();
-
-	return c && c->wx_if && in_dev(skb) == c->wx_if ? peer->node | NODE_ENCRYPTED : peer->node;
-}
-
 /* Verdict for a frame whose IP packet is to be delivered. */
 #define DELIVER 65
 /* Verdict for a frame that `direct_probe` handles. */
@@ -202,9 +194,15 @@ static __always_inline int admit_from_node(struct __sk_buff *skb, const struct e
 	if (!peer)
 		DROP(DROP_VTEP_PEER);
 	a->vni = outer->vni;
-	a->from = sender_index(skb, peer);
-	if (peer->ipv6 != outer->ipv6 && !is_encrypted(a->from)) /* aliases travel only inside WireGuard */
+	a->from = peer->node;
+	if (came_through_wireguard(skb)) {
+		if (!(outer->tos & TOS_OF_CLEAR_TUNNEL))
+			a->from |= NODE_ENCRYPTED;
+	} else if (peer->ipv6 != outer->ipv6) { /* aliases travel only inside WireGuard */
 		DROP(DROP_VTEP_PEER);
+	} else if (refuses_clear_text(peer->node)) {
+		DROP(DROP_ENCRYPT_REQUIRED);
+	}
 	if (outer->vni == VNI_PROBE && (eth->proto == bpf_htons(ETH_P_IP) || a->v6))
 		return TEST_PATH;
 	if (outer->vni == VNI_PROBE)
@@ -229,7 +227,9 @@ static __always_inline int admit_injected(struct __sk_buff *skb, struct arrival 
 
 	if (bpf_skb_load_bytes(skb, 0, &header, sizeof(header)) || !same_mac(header.mac, inject_mac))
 		DROP(DROP_VTEP_NO_KEY);
-	if (header.vni == VNI_PROBE)
+	if (header.vni == INJECT_FOR_AGENT)
+		return TC_ACT_UNSPEC;
+	if (header.vni == VNI_PROBE && skb->protocol != bpf_htons(SWN_ETH_PROBE))
 		return send_probe(skb, header.node);
 	if (set_macs(skb, vmac, vmac))
 		DROP(DROP_HELPER_FAILED);

@@ -6,6 +6,8 @@ use crate::plain::{Be16, Be32, Be128, EnumLayout, Layout, abi_enums, abi_structs
 abi_enums! {
     "reserved_vni" as u32 { VNI_HOST = 0, VNI_MESH_FWD = 1, VNI_MESH_RET = 2, VNI_PROBE = 3, }
     "node_flag" as u32 { NODE_ENCRYPTED = 4096, }
+    "node_encryption" as u16 { ENCRYPTION_OFF = 0, ENCRYPTION_STARTED = 1, ENCRYPTION_REQUIRED = 2, }
+    "tunnel_tos" as u32 { TOS_OF_CLEAR_TUNNEL = 0x20, }
     "iface_flag" as u16 {
         IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
         IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32, IFACE_IPV6 = 64, IFACE_ROUTER = 128,
@@ -134,6 +136,10 @@ abi_structs! {
         direct: u32,
         /// `OBSTACLE_*`: the reason why `direct` is zero.
         obstacle: u32,
+        /// 1 if direct frames may have only private addresses.
+        is_private_only: u16,
+        /// `ENCRYPTION_*`: whether the clear tunnel to this node runs through WireGuard.
+        encryption: u16,
     }
     /// Value of map `vnis`; the key is the VNI.
     VniValue = "vni" {

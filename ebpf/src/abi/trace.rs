@@ -8,7 +8,7 @@ abi_enums! {
         PROBE_QUERY = 6, PROBE_ANSWER = 7, PROBE_FLOWS = 8,
     }
     "probe_time" as u32 { PROBE_EVERY_MS = 80, PROBE_SILENT_MS = 400, PROBE_VALID_MS = 60000, }
-    "injected" as u32 { INJECT_SAMPLE = 0x100_0000, INJECT_DIRECT_PROBE = 0x200_0000, }
+    "injected" as u32 { INJECT_SAMPLE = 0x100_0000, INJECT_DIRECT_PROBE = 0x200_0000, INJECT_FOR_AGENT = 0x400_0000, }
     "run_mode" as u32 { RUN_REAL = 0, RUN_TEST = 1, RUN_TRACE = 2, }
     "test_action" as u32 {
         ACT_NONE = 0, ACT_PEER = 1, ACT_EGRESS = 2, ACT_INGRESS = 3, ACT_NEIGH = 4,

@@ -112,6 +112,7 @@ fn description(description: Option<&NodeDescription>, tls: &TlsInfo) -> Value {
         certificate: _,    // `tls` tells of it.
         data_path_addr: _, // Docker has no place for it.
         encryption: _,     // Nor for these.
+        encrypted_peers: _,
         volumes: _,
         devices: _,
         egress_sources: _,

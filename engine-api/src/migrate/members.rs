@@ -35,6 +35,8 @@ pub(super) fn cluster(answers: &DockerAnswers, store: &DockerStore) -> Result<Cl
     let mut cluster = Cluster::new(ClusterId::from_text(&old.id), root_ca, tokens);
     let spec = document::<swarm::SwarmSpec>(old.spec.json())?;
     cluster.spec = swarm::spec(spec, &ClusterSpec::default())?;
+    // Docker's nodes have talked in clear text, and may lack the port or the module for encryption.
+    cluster.switching_nodes = None;
     cluster.created_at = time(&old.created_at);
     cluster.unlock_key.clone_from(&answers.unlock_key);
     // Swarms that are older than these settings have none.

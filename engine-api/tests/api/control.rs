@@ -495,6 +495,7 @@ fn cluster() -> Cluster {
         uses_policy: false,
         volumes: Default::default(),
         pushed_tags: Default::default(),
+        switching_nodes: Some(Default::default()),
         extensions: Default::default(),
     }
 }

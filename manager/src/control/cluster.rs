@@ -12,6 +12,7 @@ use swarmnet_model::{
 use crate::ca::{self, JoinToken};
 use crate::control::call::CallDecision;
 use crate::encryption::autolock::UnlockKey;
+use crate::nodes::encryption_switch;
 use crate::store::Change;
 
 /// Shortest life of a certificate. With a shorter life, nodes would renew certificates all the
@@ -45,6 +46,7 @@ pub(super) fn update(
     let mut cluster = Cluster::clone(present);
     cluster.spec =
         ClusterSpec { labels: compat::without_reserved(&spec.labels).into(), ..spec.clone() };
+    encryption_switch::follow_setting(tables, &mut cluster);
     if rotate.worker {
         cluster.join_tokens.worker = renewed(&present.join_tokens.worker, ids)?;
     }

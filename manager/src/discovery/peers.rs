@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use swarmnet_model::Constraint;
 use swarmnet_model::limits::FLOATING_STANDBYS_MAX;
+use swarmnet_model::network::direct_routing::DirectRoutingMode;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
     Availability, Item, ItemKey, Node, NodeId, NodeState, NodeView, Service, Tables, Timestamp,
@@ -48,8 +49,7 @@ pub(super) fn peers(tables: &Tables, wanted: &WantedFacts) -> NodeView {
             *holder = node;
         }
     }
-    let routes_directly = tables.swarm_options().direct_routing == Some(true);
-    let with_peer = |node| (node, peer(node, wanted, routes_directly));
+    let with_peer = |node| (node, peer(tables, node, wanted));
     let mut peers: Vec<_> = by_addr.into_values().map(with_peer).collect();
     // A node that is down may have lost only the managers, so it stays a standby while there is room.
     peers.sort_by_key(|(node, _)| node.status.state == NodeState::Down);
@@ -71,7 +71,7 @@ fn may_hold(node: &Node, address: IpAddr, constraints: &[Constraint]) -> bool {
         && constraints.iter().all(|constraint| constraint.matches(node))
 }
 
-fn peer(node: &Node, wanted: &WantedFacts, routes_directly: bool) -> Peer {
+fn peer(tables: &Tables, node: &Node, wanted: &WantedFacts) -> Peer {
     let zone = |name: &String| Some((name.clone(), node.spec.labels.get(name)?.clone()));
     // Bans need only further addresses, so a plain node adds nothing to the views.
     let addresses = Some(node.own_addresses()).filter(|it| wanted.own_addresses || it.len() > 1);
@@ -83,7 +83,8 @@ fn peer(node: &Node, wanted: &WantedFacts, routes_directly: bool) -> Peer {
         own_addresses: addresses.unwrap_or_default(),
         zones: wanted.zones.iter().filter_map(zone).collect(),
         floating: BTreeMap::new(),
-        routes_directly,
+        switch: tables.switch_of(node),
+        routes_directly: tables.direct_routing() == DirectRoutingMode::On,
     }
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use swarmnet_model::network::direct_routing::DirectRoutingMode;
 use swarmnet_model::network::encryption::EncryptionScope;
+use swarmnet_model::network::node_encryption::EncryptionMode;
 use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
@@ -57,6 +59,11 @@ fn settings(tables: &Tables) -> Option<Item> {
         // Only listed; `encryption` says whether the mesh encrypts.
         ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
         encryption: tables.encryption_scope(),
+        encryption_mode: match cluster.switching_nodes {
+            Some(_) => tables.encryption_mode(),
+            None => EncryptionMode::Never,
+        },
+        has_automatic_direct_routing: tables.direct_routing() == DirectRoutingMode::Auto,
         egress_sources: tables.egress_sources(),
         uses_policy: cluster.uses_policy,
         stack_callers: if cluster.uses_policy { tables.stack_callers() } else { BTreeSet::new() },

@@ -307,8 +307,9 @@ impl NodeViews {
     }
 
     fn note_nodes(&self, old: &Tables, changed: &mut ChangedItems) {
-        changed.peers |=
-            old.swarm_options().direct_routing != self.tables.swarm_options().direct_routing;
+        let switching_nodes = |tables: &Tables| tables.cluster.as_ref()?.switching_nodes.clone();
+        changed.peers |= old.direct_routing() != self.tables.direct_routing()
+            || switching_nodes(old) != switching_nodes(&self.tables);
         for MapDifference { old, new, .. } in differences(&old.nodes, &self.tables.nodes) {
             changed.peers = true;
             // Backends show whether their node is down, and host names may have placeholders for the rest.

@@ -9,6 +9,7 @@ use swarmnet_model::diagnostics::connectivity::{
     Connectivity, NodeTested, PathFound, PathTested, ProbeReport, Problem,
 };
 use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
+use swarmnet_model::network::encryption::{ENCRYPTION_PORT, EncryptionScope};
 use swarmnet_model::network::tunnel_overhead;
 use swarmnet_model::{Node, NodeId, NodeState, Tables};
 
@@ -40,7 +41,11 @@ pub(super) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, ProbeReport
         let others = nodes.iter().filter(|to| to.id != from.id && is_up(scope, &to.id));
         for to in others {
             let clear = NodePair { from, to, port, encrypted: false };
-            let mut tested = path(&clear, report, found);
+            let mut tested = if sends_encrypted(scope, &clear, report) {
+                encrypted_path(scope, &clear, report)
+            } else {
+                path(&clear, report, found)
+            };
             tested.problem = tested.problem.or_else(|| encrypted_problem(scope, &clear, report));
             tested.routing = routing(scope.tables, found, from, to);
             paths.push(tested);
@@ -88,16 +93,34 @@ struct NodePair<'a> {
     encrypted: bool,
 }
 
-/// Returns the problem of the encrypted tunnel between two nodes that both have one.
+/// True if all traffic of a path takes the encrypted tunnel. A node tests no clear path to such a peer.
+fn sends_encrypted(scope: &TestScope<'_>, clear: &NodePair<'_>, report: &ProbeReport) -> bool {
+    scope.tables.encryption_mode().applies_between(clear.from.addr, clear.to.addr)
+        && report.paths.iter().all(|path| path.to != clear.to.id)
+}
+
+fn encrypted_path(scope: &TestScope<'_>, clear: &NodePair<'_>, report: &ProbeReport) -> PathTested {
+    let key_of = |node: &NodeTested| scope.tables.nodes.get(&node.id)?.tunnel_key();
+    let port = key_of(clear.to).map_or(ENCRYPTION_PORT, |key| key.port);
+    let way = NodePair { port, encrypted: true, ..*clear };
+    let mut tested = path(&way, report, &BTreeMap::new());
+    if let Some(node) = [way.from, way.to].into_iter().find(|node| key_of(node).is_none()) {
+        let what = format!("no traffic passes, because {} cannot encrypt", node.hostname);
+        tested.problem =
+            Some(way.at(what, format!("run `swarmnet check-config` on {}", node.hostname)));
+    }
+    tested
+}
+
+/// Returns the problem of the tunnel for encrypted networks, between two nodes that both have one.
 fn encrypted_problem(
     scope: &TestScope<'_>,
     clear: &NodePair<'_>,
     report: &ProbeReport,
 ) -> Option<Problem> {
-    let found = report.encrypted_paths.iter().find(|path| path.to == clear.to.id)?;
-    let port = scope.tables.nodes.get(&clear.to.id)?.tunnel_key()?.port;
-    let way = NodePair { port, encrypted: true, ..*clear };
-    way.problem(found, report.encrypted_mtu, &BTreeMap::new())
+    let is_tested = report.encrypted_paths.iter().any(|path| path.to == clear.to.id);
+    let is_used = is_tested && scope.tables.encryption_scope() != EncryptionScope::Nothing;
+    is_used.then(|| encrypted_path(scope, clear, report).problem)?
 }
 
 fn path(
@@ -105,9 +128,13 @@ fn path(
     report: &ProbeReport,
     all: &BTreeMap<NodeId, ProbeReport>,
 ) -> PathTested {
-    let found = report.paths.iter().find(|path| path.to == way.to.id);
+    let (paths, mtu) = match way.encrypted {
+        true => (&report.encrypted_paths, report.encrypted_mtu),
+        false => (&report.paths, report.mtu),
+    };
+    let found = paths.iter().find(|path| path.to == way.to.id);
     let problem = match found {
-        Some(found) => way.problem(found, report.mtu, all),
+        Some(found) => way.problem(found, mtu, all),
         None => Some(
             way.at(
                 "was not tested in time".to_owned(),
@@ -122,7 +149,7 @@ fn path(
         sent: found.map_or(0, |path| path.sent),
         answered: found.map_or(0, |path| path.answered),
         round_trip_us: found.and_then(|path| path.round_trip_us),
-        mtu: report.mtu,
+        mtu,
         largest: found.map_or(0, |path| path.largest),
         problem,
         routing: None,
@@ -337,7 +364,7 @@ mod tests {
 
     #[test]
     fn a_blocked_encrypted_tunnel_is_named_with_its_port() {
-        let world = World::given("node a key=1\nnode b key=2");
+        let world = World::given("node a key=1\nnode b key=2\nnetwork net 10.0.1.0/24 encrypted");
         let report = ProbeReport {
             mtu: MTU,
             paths: vec![good("b")],
@@ -351,6 +378,33 @@ mod tests {
             ["a → b, encrypted: no encrypted traffic from a arrives at b"]
         );
         assert!(result.paths[0].problem.as_ref().unwrap().fix.starts_with("let 7946/udp pass"));
+    }
+
+    #[test]
+    fn between_public_addresses_only_the_tunnel_in_use_is_judged() {
+        let judged = |key: &str, paths, encrypted_paths| {
+            let world =
+                World::given(&format!("node a key=1 data-path=203.0.113.1\nnode b key={key}"));
+            let report = ProbeReport {
+                mtu: MTU,
+                paths,
+                encrypted_mtu: MTU,
+                encrypted_paths,
+                ..ProbeReport::default()
+            };
+            let found = [(NodeId::from_text("a"), report)].into();
+            problems(&assess(&TestScope { tables: &world.tables, asked: &BTreeSet::new() }, &found))
+        };
+        assert_eq!(judged("2", vec![], vec![good("b")]), [""; 0]);
+        assert_eq!(
+            judged("2", vec![good("b")], vec![silent("b", false)]),
+            [""; 0],
+            "before the switch"
+        );
+        let blocked = "a → b, encrypted: no encrypted traffic from a arrives at b";
+        assert_eq!(judged("2", vec![], vec![silent("b", false)]), [blocked]);
+        let unable = "a → b, encrypted: no traffic passes, because b cannot encrypt";
+        assert_eq!(judged("unable", vec![], vec![]), [unable]);
     }
 
     #[test]

@@ -32,7 +32,7 @@ use super::share::LogShares;
 use super::withdrawal;
 use super::{split_writes, tunnel_keys};
 use crate::control;
-use crate::nodes::address;
+use crate::nodes::{address, encryption_switch};
 use crate::raft::Leader;
 use crate::store::{Change, ProposeError, Store};
 use crate::volumes::volume_memory;
@@ -155,6 +155,8 @@ impl DispatcherService {
             description = description.with_engine_facts_of(known);
         }
         description.encryption = tunnel_keys::accepted(&tables, &id, description.encryption);
+        description.encrypted_peers =
+            encryption_switch::encrypted_peers(&tables, &id, description.encrypted_peers);
         let level = description.level.unwrap_or_default();
         if known.as_ref() != Some(&description) {
             let change =

@@ -1,66 +1,99 @@
-//! Pure: finds nodes that cannot take part in the swarm's encrypted networks, and clear text between public addresses.
+//! Pure: finds nodes that cannot encrypt, and nodes that still talk in clear text although they should not.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::health::Finding;
+use swarmnet_model::feature::Feature;
 use swarmnet_model::name::short_list;
-use swarmnet_model::network::encryption::EncryptionScope;
-use swarmnet_model::node::host_network::is_public;
-use swarmnet_model::{NodeState, Tables};
+use swarmnet_model::network::encryption::{ENCRYPTION_PORT, EncryptionScope};
+use swarmnet_model::network::node_encryption::PairEncryption;
+use swarmnet_model::{Node, NodeState, Tables};
 
 const EFFECT: &str = "tasks of encrypted networks do not run there, and their published ports \
                       refuse clients there";
-const REMEDY: &str = "`swarmnet check-config` on this node";
+const REMEDY: &str = "run `swarmnet check-config` there";
 
-/// Returns a finding for each node that cannot encrypt: a fault if users notice it already.
+const NEVER: &str =
+    "on a LAN with public addresses: swarmnet settings set network.encryption never";
+
 pub(super) fn findings(tables: &Tables) -> Vec<Finding> {
+    let nodes = tables.nodes.values().map(AsRef::as_ref);
+    let ready: Vec<&Node> = nodes.filter(|node| node.status.state == NodeState::Ready).collect();
+    let unable = ready.iter().filter_map(|node| {
+        cut_off(tables, &ready, node).or_else(|| without_networks(tables, &ready, node))
+    });
+    unable.chain(clear_text(tables, &ready)).collect()
+}
+
+/// Returns the reason why a node cannot encrypt its traffic with other nodes, and the remedy.
+fn obstacle(node: &Node) -> Option<(&str, &'static str)> {
+    if !node.supports(Feature::EncryptedNodes) {
+        return Some(("its swarmnet is too old", "upgrade swarmnet there"));
+    }
+    Some((node.encryption_blocker()?, REMEDY))
+}
+
+/// Reports a node that cannot encrypt, although other nodes accept nothing else from it.
+fn cut_off(tables: &Tables, ready: &[&Node], node: &Node) -> Option<Finding> {
+    let (reason, remedy) = obstacle(node)?;
+    let peers = ready.iter().filter(|other| tables.pair_encryption(node, other).is_encrypted());
+    let hostnames = Vec::from_iter(peers.map(|other| other.hostname()));
+    (!hostnames.is_empty()).then(|| {
+        Finding::fault(
+            FindingCode::CannotEncrypt,
+            node.hostname(),
+            format!("this node cannot encrypt: {reason}"),
+            &format!("no traffic of containers passes between it and {}", short_list(hostnames)),
+            &format!("{remedy}; {NEVER}"),
+        )
+    })
+}
+
+/// Reports a node that cannot take part in the encrypted networks: as a fault if users notice it already.
+fn without_networks(tables: &Tables, ready: &[&Node], node: &Node) -> Option<Finding> {
+    let reason = node.encryption_blocker()?;
     let scope = tables.encryption_scope();
     if scope == EncryptionScope::Nothing {
-        return Vec::new();
+        return None;
     }
-    let ready = || tables.nodes.values().filter(|node| node.status.state == NodeState::Ready);
     let mut published =
         tables.tasks.values().filter(|task| task.is_live() && task.has_ingress_ports());
-    let is_noticed = ready().all(|node| node.tunnel_key().is_none())
+    let is_noticed = ready.iter().all(|node| node.tunnel_key().is_none())
         || published
             .any(|task| scope == EncryptionScope::AllPorts || tables.is_on_encrypted_network(task));
     let finding = if is_noticed { Finding::fault } else { Finding::warning };
-    let unable = ready().filter_map(|node| Some((node.hostname(), node.encryption_blocker()?)));
-    unable
-        .map(|(host, reason)| {
-            finding(
-                FindingCode::CannotEncrypt,
-                host,
-                format!("this node cannot encrypt: {reason}"),
-                EFFECT,
-                REMEDY,
-            )
-        })
-        .collect()
+    let what = format!("this node cannot encrypt: {reason}");
+    Some(finding(FindingCode::CannotEncrypt, node.hostname(), what, EFFECT, REMEDY))
 }
 
-/// Returns a finding for networks that are not encrypted, in a swarm whose nodes talk at public addresses.
-pub(super) fn exposure(tables: &Tables) -> Option<Finding> {
-    let public = tables
-        .nodes
-        .values()
-        .filter(|node| tables.nodes.len() > 1 && is_public(node.data_path_addr()));
-    let public = BTreeSet::from_iter(public.map(|node| node.hostname()));
-    let clear = tables.networks.values().filter(|it| !it.encrypted && !it.pending_delete);
-    let clear = BTreeSet::from_iter(clear.map(|it| it.spec.name.as_str()));
-    public.first().and(clear.first())?;
-    let what = format!(
-        "network {} is not encrypted, and {} communicate over public addresses",
-        short_list(clear),
-        short_list(public)
-    );
-    let remedy = "join the nodes over a private network or a VPN, or recreate these networks with --opt encrypted";
+/// Warns of the nodes that have not switched to encryption, with the causes that the managers know.
+fn clear_text(tables: &Tables, ready: &[&Node]) -> Option<Finding> {
+    let switching = Vec::from_iter(ready.iter().filter(|node| tables.is_switching(&node.id)));
+    let sends_clear_text = |node: &Node| {
+        switching.iter().any(|other| tables.pair_encryption(node, other) == PairEncryption::Pending)
+    };
+    let senders = Vec::from_iter(switching.iter().filter(|node| sends_clear_text(node)));
+    let port = senders.first()?.tunnel_key().map_or(ENCRYPTION_PORT, |key| key.port);
+    let mut by_obstacle: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for node in &switching {
+        if let Some(obstacle) = obstacle(node) {
+            by_obstacle.entry(obstacle).or_default().push(node.hostname());
+        }
+    }
+    let mut remedies = Vec::new();
+    for ((reason, remedy), hostnames) in by_obstacle {
+        remedies.push(format!("{} cannot encrypt ({reason}): {remedy}", short_list(hostnames)));
+    }
+    remedies
+        .push(format!("let {port}/udp pass between the nodes, which then switch within a minute"));
+    remedies.push(NEVER.to_owned());
+    let hostnames = short_list(senders.iter().map(|node| node.hostname()));
     Some(Finding::warning(
         FindingCode::NotEncrypted,
         "swarm",
-        what,
+        format!("the traffic of {hostnames} with other nodes is not encrypted yet"),
         "anyone on the network path can read and forge container traffic",
-        remedy,
+        &remedies.join("; "),
     ))
 }

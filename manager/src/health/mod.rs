@@ -65,7 +65,6 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
     findings.extend(inputs.lost_sessions.findings(inputs.tables, inputs.now));
     findings.extend(own_findings(inputs));
     findings.extend(encryption::findings(inputs.tables));
-    findings.extend(encryption::exposure(inputs.tables));
     findings.extend(path_findings(inputs));
     let evidence = Evidence::new(inputs.tables, inputs.now, inputs.found);
     let mut of_services = services::findings(&evidence);

@@ -192,6 +192,14 @@ fn services_say_why_containers_are_missing() {
 }
 
 #[test]
+fn a_public_server_that_cannot_encrypt_is_a_fault_only_with_a_peer() {
+    let alone = "node n1 manager key=unable data-path=203.0.113.1\n";
+    assert_eq!(judged(alone, &[], &[]), [""; 0]);
+    let fault = "Fault n1: this node cannot encrypt: its kernel has no WireGuard";
+    assert_eq!(judged(&format!("{alone}node n2 key=2"), &[], &[]), [fault]);
+}
+
+#[test]
 fn a_server_that_cannot_encrypt_is_named_only_in_a_swarm_that_encrypts() {
     let nodes = "node n1 manager key=1\nnode n2 key=unable\n";
     assert_eq!(judged(nodes, &[], &[]), [""; 0]);

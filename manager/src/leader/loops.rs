@@ -10,7 +10,7 @@ use crate::dispatcher::inbox::Inbox;
 use crate::ids::OsIds;
 use crate::leader::LeaderTask;
 use crate::leader::manager_address;
-use crate::nodes::rejoin;
+use crate::nodes::{encryption_switch, rejoin};
 use crate::orchestrator::enforcer::Enforcer;
 use crate::orchestrator::migration::Migration;
 use crate::orchestrator::reaper::Reaper;
@@ -31,6 +31,7 @@ pub(crate) fn leader_tasks(
     let mut tasks = task_planners();
     tasks.extend([
         LeaderTask::planner("rejoin", || rejoin::plan),
+        LeaderTask::planner("encryption", || encryption_switch::plan),
         LeaderTask::planner("certificate authority", || ca::rotation::plan),
         LeaderTask::planner("own address", move || {
             let (id, addr) = moved.clone();

@@ -1,6 +1,7 @@
-//! Pure: nodes that have the address, the name or the host of another node.
+//! Pure: the records of nodes: their addresses, names and hosts, and their switch to encryption.
 
 pub(crate) mod address;
+pub(crate) mod encryption_switch;
 pub(crate) mod lost_labels;
 pub(crate) mod namesakes;
 pub mod rejoin;

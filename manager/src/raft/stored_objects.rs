@@ -499,6 +499,7 @@ pub(super) fn cluster() -> Cluster {
         uses_policy: false,
         volumes: Default::default(),
         pushed_tags: Default::default(),
+        switching_nodes: None,
         extensions: Default::default(),
     }
 }

@@ -45,6 +45,7 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
             "memory" => description.memory_bytes = value.parse::<i64>().unwrap() * MIB,
             "version" => (description.swarmnet_version, description.level) = (text(), None),
             "level" => description.level = Some(Level(value.parse().unwrap())),
+            "data-path" => description.data_path_addr = Some(value.parse().unwrap()),
             "key" => description.encryption = Some(encryption(value)),
             "volume" => description.volumes.local.extend([text()]),
             "empty" => description.volumes.empty.extend([text()]),

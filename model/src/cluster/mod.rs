@@ -7,7 +7,7 @@ pub mod tables;
 pub mod tasks;
 pub mod volumes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
@@ -17,7 +17,7 @@ use crate::clock::Timestamp;
 use crate::defaults;
 use crate::document::Document;
 use crate::extensions::Extensions;
-use crate::id::ClusterId;
+use crate::id::{ClusterId, NodeId};
 use crate::labels::SwarmLabels;
 use crate::node::Node;
 use crate::object_version::Version;
@@ -123,6 +123,10 @@ pub struct Cluster {
     /// By their canonical names.
     #[serde(default, skip_serializing)]
     pub pushed_tags: BTreeMap<String, PushedTag>,
+    /// Nodes that talk in clear text to each other until their encrypted path works. `None` in an upgraded or migrated
+    /// swarm until the leader has listed them: all nodes do, and none switches yet.
+    #[serde(default, skip_serializing)]
+    pub switching_nodes: Option<BTreeSet<NodeId>>,
     #[serde(default, skip_serializing_if = "Extensions::is_empty")]
     pub extensions: Extensions,
 }
@@ -149,6 +153,7 @@ impl Cluster {
             uses_policy: false,
             volumes: Default::default(),
             pushed_tags: Default::default(),
+            switching_nodes: Some(BTreeSet::new()),
             extensions: Default::default(),
         }
     }

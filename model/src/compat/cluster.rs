@@ -19,6 +19,7 @@ const FORMER_HOMES: &str = "former-volume-homes";
 const ORIGINAL_REPLICAS: &str = "original-replicas";
 const VOLUME_EVENTS: &str = "volume-events";
 const PUSHED_TAGS: &str = "pushed-tags";
+const SWITCHING_NODES: &str = "switching-nodes";
 
 impl Serialize for Cluster {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -40,6 +41,7 @@ impl Serialize for Cluster {
         put_json(&mut stored.extensions, ORIGINAL_REPLICAS, &self.volumes.original_replicas)?;
         put_json(&mut stored.extensions, VOLUME_EVENTS, &self.volumes.events)?;
         put_json(&mut stored.extensions, PUSHED_TAGS, &self.pushed_tags)?;
+        put_json(&mut stored.extensions, SWITCHING_NODES, &self.switching_nodes)?;
         Self::serialize(&stored, serializer)
     }
 }
@@ -70,6 +72,7 @@ impl<'de> Deserialize<'de> for Cluster {
         );
         read_json(&mut cluster.extensions, VOLUME_EVENTS, &mut cluster.volumes.events);
         read_json(&mut cluster.extensions, PUSHED_TAGS, &mut cluster.pushed_tags);
+        read_json(&mut cluster.extensions, SWITCHING_NODES, &mut cluster.switching_nodes);
         Ok(cluster)
     }
 }

@@ -23,6 +23,7 @@ const HOST_NETWORK: &str = "host-network";
 const HANDED_OVER: &str = "handed-over";
 const EGRESS_SOURCES: &str = "egress-sources";
 const CLOSED_RANGES: &str = "closed-ranges";
+const ENCRYPTED_PEERS: &str = "encrypted-peers";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
 const VOLUMES_EMPTY_AFTER_STOP: &str = "volumes-empty-after-stop";
@@ -65,6 +66,7 @@ impl Serialize for NodeDescription {
         }
         put_json(extensions, EGRESS_SOURCES, &self.egress_sources)?;
         put_json(extensions, CLOSED_RANGES, &self.closed_ranges)?;
+        put_json(extensions, ENCRYPTED_PEERS, &self.encrypted_peers)?;
         put_json(extensions, UNNAMED_DATA, &self.volumes.unnamed)?;
         put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
         put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
@@ -95,6 +97,7 @@ impl<'de> Deserialize<'de> for NodeDescription {
             host_network,
             egress_sources,
             closed_ranges,
+            encrypted_peers,
             ..
         } = &mut description;
         for (kind, name) in std::mem::take(plugins) {
@@ -118,6 +121,7 @@ impl<'de> Deserialize<'de> for NodeDescription {
         read_json(extensions, UNNAMED_DATA, &mut volumes.unnamed);
         read_json(extensions, EGRESS_SOURCES, egress_sources);
         read_json(extensions, CLOSED_RANGES, closed_ranges);
+        read_json(extensions, ENCRYPTED_PEERS, encrypted_peers);
         Ok(description)
     }
 }

@@ -22,6 +22,8 @@ use crate::constraint::Constraint;
 use crate::finding_code::FindingCode;
 use crate::labels::egress_source::EgressSource;
 use crate::locality::Locality;
+use crate::network::direct_routing::DirectRoutingMode;
+use crate::network::node_encryption::EncryptionMode;
 use crate::spelling::{duration, joined_at, keyword, list};
 
 pub const PREFIX: &str = "swarmnet.";
@@ -81,8 +83,10 @@ labels! {
         ["all,capabilities=video", "as `docker run --gpus`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword,
         ["true", "rejects changes to the data", "concepts/services.md#secrets-and-configs"];
-    DIRECT_ROUTING: bool = "swarmnet.network.direct-routing", value::switch, keyword,
-        ["true", "nodes on one Ethernet segment exchange traffic without VXLAN", "concepts/direct-routing.md#direct-routing"];
+    DIRECT_ROUTING: DirectRoutingMode = "swarmnet.network.direct-routing", value::direct_routing, keyword,
+        ["false", "bulk TCP between nodes on one Ethernet segment omits VXLAN: `auto`, `true` or `false`", "concepts/direct-routing.md#direct-routing"];
+    ENCRYPTION: EncryptionMode = "swarmnet.network.encryption", value::encryption, keyword,
+        ["always", "encrypts all traffic between nodes: `auto`, `always` or `never`", "concepts/security.md#encryption-between-nodes"];
     ALLOW: Vec<Entry> = "swarmnet.policy.allow", |text| policy::any_or(text, policy::callers), policy::respell,
         ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "concepts/policy.md#labels"];
     EGRESS: Vec<Entry> = "swarmnet.policy.egress", |text| policy::any_or(text, policy::destinations), |text| list(&keyword(text)),
@@ -185,7 +189,8 @@ options! { NetworkOptions:
 
 options! { SwarmOptions:
     failover_after: Option<Duration> = FAILOVER_AFTER,
-    direct_routing: Option<bool> = DIRECT_ROUTING,
+    direct_routing: Option<DirectRoutingMode> = DIRECT_ROUTING,
+    encryption: Option<EncryptionMode> = ENCRYPTION,
     publish_deny: Option<Vec<IpNetwork>> = PUBLISH_DENY,
     rebalance: Option<bool> = REBALANCE,
     share_logins: Option<bool> = SHARE_LOGINS,

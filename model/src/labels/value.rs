@@ -12,6 +12,8 @@ use crate::finding_code::FindingCode;
 use crate::limits::PREFIXES_PER_RULE_MAX;
 use crate::locality::Locality;
 use crate::name::closest;
+use crate::network::direct_routing::DirectRoutingMode;
+use crate::network::node_encryption::EncryptionMode;
 use crate::{moment, spelling};
 
 /// Prefix that contains no client and no address of a node.
@@ -55,6 +57,24 @@ pub(super) fn one_of<T: Copy, const N: usize>(
 
 pub(super) fn switch(text: &str) -> Result<bool, String> {
     one_of(&text.trim().to_ascii_lowercase(), [("true", true), ("false", false)])
+}
+
+pub(super) fn direct_routing(text: &str) -> Result<DirectRoutingMode, String> {
+    let words = [
+        ("auto", DirectRoutingMode::Auto),
+        ("true", DirectRoutingMode::On),
+        ("false", DirectRoutingMode::Off),
+    ];
+    one_of(&text.trim().to_ascii_lowercase(), words)
+}
+
+pub(super) fn encryption(text: &str) -> Result<EncryptionMode, String> {
+    let words = [
+        ("auto", EncryptionMode::Auto),
+        ("always", EncryptionMode::Always),
+        ("never", EncryptionMode::Never),
+    ];
+    one_of(&text.trim().to_ascii_lowercase(), words)
 }
 
 pub(super) fn timeout(text: &str) -> Result<Duration, String> {

@@ -46,8 +46,7 @@ pub struct TunnelKey {
     pub port: u16,
 }
 
-/// Report of a node on its encrypted tunnel. Nodes report only while the swarm has an encrypted
-/// network.
+/// Report of a node on its encrypted tunnel. Nodes report only while they need one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeEncryption {
     Ready(TunnelKey),

@@ -214,9 +214,12 @@ pub struct NodeDescription {
     /// Address for VXLAN packets to this node; `None`: the node's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_path_addr: Option<IpAddr>,
-    /// State of the encrypted tunnel; `None` while the node knows of no encrypted network.
+    /// State of the encrypted tunnel; `None` while the node needs none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
+    /// Those of [`crate::Cluster::switching_nodes`] to which this node has begun to encrypt all traffic.
+    #[serde(default, skip_serializing)]
+    pub encrypted_peers: BTreeSet<NodeId>,
     #[serde(default, skip_serializing)]
     pub volumes: NodeVolumes,
     /// Devices that services name, each with true if the node has the device.

@@ -27,8 +27,10 @@ use crate::labels::egress_source::SourceNetwork;
 use crate::labels::{NetworkLabels, ServiceLabels};
 use crate::locality::Locality;
 use crate::network::Subnet;
+use crate::network::direct_routing::DirectRoutingMode;
 use crate::network::encryption::{EncryptionScope, TunnelKey};
 use crate::network::endpoint::{Attachment, EndpointMode, PublishedPort, Vip};
+use crate::network::node_encryption::{EncryptionMode, Switch};
 use crate::network::publish::PublishRules;
 use crate::network::vni::Vni;
 use crate::secrets::secret_text::SecretText;
@@ -73,6 +75,11 @@ pub struct Settings {
     pub ingress: Option<NetworkItem>,
     #[serde(default)]
     pub encryption: EncryptionScope,
+    #[serde(default)]
+    pub encryption_mode: EncryptionMode,
+    /// True if direct routing has the mode `auto`. The mode `true` is in [`Peer::routes_directly`].
+    #[serde(default)]
+    pub has_automatic_direct_routing: bool,
     /// Devices that services name; each node reports which of them it has.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub devices: BTreeSet<String>,
@@ -109,7 +116,10 @@ pub struct Peer {
     /// the address over when the holder fails.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub floating: BTreeMap<IpAddr, bool>,
-    /// True if the swarm has direct routing turned on.
+    /// Present while the node may talk in clear text, although the swarm's mode asks for encryption.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch: Option<Switch>,
+    /// True if direct routing has the mode `true`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub routes_directly: bool,
 }
@@ -349,6 +359,25 @@ pub fn encryption_scope(view: &NodeView) -> EncryptionScope {
     match view.get(&ItemKey::Settings) {
         Some(Item::Settings(settings)) => settings.encryption,
         _ => EncryptionScope::Nothing,
+    }
+}
+
+/// Returns the mode for the encryption between nodes.
+pub fn encryption_mode(view: &NodeView) -> EncryptionMode {
+    match view.get(&ItemKey::Settings) {
+        Some(Item::Settings(settings)) => settings.encryption_mode,
+        _ => EncryptionMode::Never,
+    }
+}
+
+/// Returns the mode of direct routing for the node `own`.
+pub fn direct_routing(view: &NodeView, own: &Peer) -> DirectRoutingMode {
+    match view.get(&ItemKey::Settings) {
+        _ if own.routes_directly => DirectRoutingMode::On,
+        Some(Item::Settings(settings)) if settings.has_automatic_direct_routing => {
+            DirectRoutingMode::Auto
+        }
+        _ => DirectRoutingMode::Off,
     }
 }
 

@@ -12,10 +12,11 @@ use crate::cli::{DaemonSocket, ListQuery, NamedSetting, SettingsAction, Settings
 
 const LOG_DRIVER: &str = "log-driver";
 /// Settings with their defaults. All but the log driver are labels of the swarm.
-const SETTINGS: [(&str, &str); 9] = [
+const SETTINGS: [(&str, &str); 10] = [
     (labels::FAILOVER_AFTER.name, "three heartbeat periods"),
     (LOG_DRIVER, "that of each engine"),
-    (labels::DIRECT_ROUTING.name, "false"),
+    (labels::DIRECT_ROUTING.name, "auto"),
+    (labels::ENCRYPTION.name, "auto"),
     (labels::PUBLISH_DENY.name, "no client"),
     (labels::REBALANCE.name, "false"),
     (labels::SHARE_LOGINS.name, "false"),

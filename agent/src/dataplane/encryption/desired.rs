@@ -7,8 +7,8 @@ use swarmnet_model::network::{VXLAN_OVERHEAD, encrypted_mtu};
 use super::{State, Tunnel};
 use crate::dataplane::inputs::Inputs;
 
-/// Returns the desired state; empty in a swarm without encrypted networks. A node without tasks on
-/// such a network needs the tunnel, too: for clients of their published ports.
+/// Returns the desired state; empty in a swarm that encrypts nothing. A node without tasks on
+/// an encrypted network needs the tunnel, too: for clients of their published ports.
 pub fn desired(inputs: &Inputs) -> State {
     let Some(own) = inputs.node_addr().filter(|_| inputs.encrypts()) else {
         return State::default();

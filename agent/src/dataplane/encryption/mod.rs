@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Owns: the namespace, `swn-wg` with its key and peers, `swn-wx` with its program. They exist only
-//! while the swarm has an encrypted network. Does not own: the choice of the tunnel for a packet
-//! (`overlay`, `balancer`).
+//! while the swarm has an encrypted network, or a node whose traffic is all encrypted (`pairs`). Does not own: the
+//! choice of the tunnel for a packet (`overlay`, `balancer`).
 //!
 //! Whatever is missing of these parts, packets have no route and are dropped: no route or firewall
 //! rule of the host takes part. Inspect: `swarmnet debug overlay`, `ip -n swarmnet link`.
@@ -17,12 +17,12 @@
 //! (`NODE_ENCRYPTED`). A deleted part does not affect unencrypted networks, and the next pass restores it within ten
 //! seconds. A new WireGuard device has a new key, which the managers distribute to the peers.
 //!
-//! A swarm without encrypted networks has no keys and no tunnel, because they would load a kernel module and occupy a
-//! port.
+//! Other swarms have no keys and no tunnel, because these would load a kernel module and occupy a port.
 
 pub mod apply;
 pub mod desired;
 pub mod observe;
+pub mod pairs;
 pub mod plan;
 
 use std::collections::BTreeMap;

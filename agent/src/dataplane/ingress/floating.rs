@@ -31,7 +31,6 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
         inputs.snapshot.holder_of(own).or_else(|| inputs.snapshot.holder_of(inputs.host_addr()?));
     let tunnel = Tunnel {
         own,
-        port: inputs.data_path_port(),
         ifindex: inputs.snapshot.links.get(overlay::DEVICE)?.index,
         uplink: uplink.map_or(0, |link| link.index),
     };

@@ -16,6 +16,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi;
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::encryption::EncryptionScope;
+use swarmnet_model::network::node_encryption::encrypts_nodes;
 use swarmnet_model::view::{
     AssignedTask, NetworkItem, Peer, ServiceItem, assigned, data_path_port, encryption_scope,
     network, networks, node_addr, peer, peers, service, services, tasks,
@@ -141,9 +142,9 @@ impl Inputs {
             || is_udp(self.node_rules.encryption_port()) && self.encrypts()
     }
 
-    /// True if the swarm has an encrypted network.
+    /// True if this node needs the encrypted tunnel, for a network or for all traffic with a node.
     pub fn encrypts(&self) -> bool {
-        encryption_scope(&self.view) != EncryptionScope::Nothing
+        encryption_scope(&self.view) != EncryptionScope::Nothing || encrypts_nodes(&self.view)
     }
 
     /// True while new or running containers have a way out by IPv6.

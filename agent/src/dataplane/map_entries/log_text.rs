@@ -2,9 +2,9 @@
 //! layout.
 
 use swarmnet_ebpf::abi::{
-    BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, DnsClient, EP_GATEWAY,
-    EP_LOCAL, EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node,
-    Peer, VniValue,
+    BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, DnsClient, ENCRYPTION_OFF,
+    EP_GATEWAY, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED,
+    NetnsValue, Node, Peer, VniValue,
 };
 
 /// Value with a short text for the log.
@@ -94,6 +94,7 @@ impl Brief for Peer {
 impl Brief for Node {
     fn brief(&self) -> String {
         match self.direct {
+            0 if self.encryption != ENCRYPTION_OFF => format!("at {}, encrypted", self.addr),
             0 => format!("at {}", self.addr),
             device => format!("at {}, direct routing on ifindex={device}", self.addr),
         }

@@ -11,10 +11,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
-use swarmnet_ebpf::abi::ETH_FLOOD;
+use swarmnet_ebpf::abi::{ETH_FLOOD, TOS_OF_CLEAR_TUNNEL};
 use swarmnet_ebpf::netns;
 use swarmnet_model::Protocol;
-use swarmnet_model::view::{backends, data_path_port, networks, node_addr, peers};
+use swarmnet_model::network::node_encryption::PairEncryption;
+use swarmnet_model::view::{Peer, backends, data_path_port, networks, node_addr, peer, peers};
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -41,15 +42,23 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Time for which the nodes of a network count, although the view may have changed.
 const SERVERS_VALID: Duration = Duration::from_secs(1);
 
+/// Node that gets a copy.
+#[derive(Clone, Copy, Debug)]
+struct Member {
+    addr: SocketAddr,
+    /// True if the address is inside WireGuard.
+    is_encrypted: bool,
+}
+
 /// Servers with containers of the same networks.
 #[derive(Debug, Default)]
 struct MemberNodes {
-    by_vni: BTreeMap<u32, Vec<SocketAddr>>,
+    by_vni: BTreeMap<u32, Vec<Member>>,
     read: Option<Instant>,
 }
 
 impl MemberNodes {
-    fn of(&mut self, vni: u32, received: &ReceivedView) -> &[SocketAddr] {
+    fn of(&mut self, vni: u32, received: &ReceivedView) -> &[Member] {
         if self.read.is_none_or(|read| read.elapsed() > SERVERS_VALID) {
             *self = Self { read: Some(Instant::now()), ..Self::default() };
         }
@@ -57,10 +66,11 @@ impl MemberNodes {
     }
 }
 
-/// Returns the data addresses of the other nodes with containers on a network.
-fn member_nodes(vni: u32, received: &ReceivedView) -> Vec<SocketAddr> {
+/// Returns the other nodes with containers on a network.
+fn member_nodes(vni: u32, received: &ReceivedView) -> Vec<Member> {
     let view = &received.view;
-    let Some(network) = networks(view).find(|network| network.vni.get() == vni) else {
+    let network = networks(view).find(|network| network.vni.get() == vni);
+    let Some((network, own)) = network.zip(peer(view, &received.node_id)) else {
         return Vec::new();
     };
     let on_network = backends(view)
@@ -68,10 +78,16 @@ fn member_nodes(vni: u32, received: &ReceivedView) -> Vec<SocketAddr> {
     let nodes: BTreeSet<_> = on_network.map(|backend| &backend.node_id).collect();
     let others = peers(view).filter(|peer| peer.node_id != received.node_id);
     let members = others.filter(|peer| nodes.contains(&peer.node_id));
-    let port = if network.encrypted { INNER_PORT } else { data_path_port(view) };
-    members
-        .map(|peer| SocketAddr::new(path::address_in_tunnel(peer, network.encrypted), port))
-        .collect()
+    let member = |other: &Peer| {
+        let is_encrypted =
+            network.encrypted || PairEncryption::between(view, own, other).is_encrypted();
+        let port = if is_encrypted { INNER_PORT } else { data_path_port(view) };
+        Member {
+            addr: SocketAddr::new(path::address_in_tunnel(other, is_encrypted), port),
+            is_encrypted,
+        }
+    };
+    members.map(member).collect()
 }
 
 /// Turns a frame from the programs into the payload of a VXLAN datagram. Returns its VNI, too.
@@ -154,26 +170,39 @@ struct Sender {
 }
 
 impl Sender {
-    /// Sends a datagram to each node. A lost one is no fault: nobody waits for an answer.
-    async fn send(&mut self, own: IpAddr, encrypted: bool, datagram: &[u8], nodes: &[SocketAddr]) {
+    /// Sends a datagram to each node; `encrypted` is true for an encrypted network. A lost datagram is no fault: nobody
+    /// waits for an answer.
+    async fn send(&mut self, own: IpAddr, encrypted: bool, datagram: &[u8], nodes: &[Member]) {
         if self.second.is_none_or(|second| second.elapsed() > Duration::from_secs(1)) {
             (self.second, self.sent, self.encrypted) = (Some(Instant::now()), 0, None);
         }
-        if encrypted && self.encrypted.is_none() {
-            self.encrypted = path::bind_encrypted().ok();
-        } else if !encrypted && self.socket.as_ref().is_none_or(|(addr, _)| *addr != own) {
-            self.socket = path::bind(own).await.ok().map(|socket| (own, socket));
-        }
-        let clear = self.socket.as_ref().map(|(_, socket)| socket);
-        let Some(socket) = (if encrypted { self.encrypted.as_ref() } else { clear }) else {
-            return;
-        };
         for node in nodes.iter().take(SENT_MAX - self.sent) {
             self.sent += 1;
-            if let Err(error) = socket.send_to(datagram, node).await {
-                tracing::debug!(%error, %node, "sending a broadcast");
+            let socket = if encrypted || node.is_encrypted {
+                self.encrypted_socket(if encrypted { 0 } else { TOS_OF_CLEAR_TUNNEL })
+            } else {
+                self.clear_socket(own).await
+            };
+            if let Some(socket) = socket
+                && let Err(error) = socket.send_to(datagram, node.addr).await
+            {
+                tracing::debug!(%error, node = %node.addr, "sending a broadcast");
             }
         }
+    }
+
+    fn encrypted_socket(&mut self, tos: u32) -> Option<&UdpSocket> {
+        if self.encrypted.is_none() {
+            self.encrypted = path::bind_encrypted().ok();
+        }
+        self.encrypted.as_ref().filter(|socket| socket.set_tos_v4(tos).is_ok())
+    }
+
+    async fn clear_socket(&mut self, own: IpAddr) -> Option<&UdpSocket> {
+        if self.socket.as_ref().is_none_or(|(addr, _)| *addr != own) {
+            self.socket = path::bind(own).await.ok().map(|socket| (own, socket));
+        }
+        self.socket.as_ref().map(|(_, socket)| socket)
     }
 }
 

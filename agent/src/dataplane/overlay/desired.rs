@@ -7,10 +7,12 @@ use swarmnet_ebpf::abi::{self, Be32, Be128, Ep, EpKey, Node, Peer, VniValue};
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::network::encrypted_mtu;
+use swarmnet_model::network::node_encryption::{PairEncryption, encrypts_nodes};
 use swarmnet_model::view::NetworkItem;
 
 use super::direct::allowed;
 use super::{Device, State};
+use crate::dataplane::encryption::pairs;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::dataplane::inputs::placements::Placements;
@@ -38,18 +40,34 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
     // the way.
     let source = inputs.snapshot.holder_of(own).map(|_| own);
     // The programs fit TCP connections of published ports to the MTU of the node's own entry.
-    state.nodes.insert(0, Node { mtu: inputs.attachment_mtu(), ..node(own, source) });
+    let clear_mtu = inputs.attachment_mtu();
+    let narrowest_mtu =
+        if encrypts_nodes(&inputs.view) { encrypted_mtu(clear_mtu) } else { clear_mtu };
+    state.nodes.insert(0, Node { mtu: narrowest_mtu, ..node(own, source) });
     let uplinks = encapsulating_uplinks(inputs);
     let direct_routing = allowed::DirectRouting::of(inputs);
     for peer in inputs.peers() {
         let Some(index) = inputs.numbers.nodes.get(&peer.node_id) else { continue };
-        let mtu = inputs.tunnel_mtu(peer.addr);
-        let way = inputs.ways.get(&peer.addr).map(|way| way.ifindex);
-        let uplink = way.filter(|index| source.is_some() && uplinks.contains(index)).unwrap_or(0);
-        let mut node = Node { uplink, mtu, ..node(peer.addr, source) };
-        match direct_routing.device_towards(peer) {
-            Ok(device) => node.direct = device,
-            Err(obstacle) => node.obstacle = obstacle,
+        let mut node = node(peer.addr, source);
+        node.encryption = match pairs::towards(inputs, peer) {
+            PairEncryption::NotNeeded | PairEncryption::Pending => abi::ENCRYPTION_OFF,
+            PairEncryption::Started => abi::ENCRYPTION_STARTED,
+            PairEncryption::Required => abi::ENCRYPTION_REQUIRED,
+        };
+        if node.encryption == abi::ENCRYPTION_OFF {
+            let way = inputs.ways.get(&peer.addr).map(|way| way.ifindex);
+            node.uplink =
+                way.filter(|index| source.is_some() && uplinks.contains(index)).unwrap_or(0);
+            node.mtu = inputs.tunnel_mtu(peer.addr);
+            node.is_private_only = direct_routing.is_automatic().into();
+            match direct_routing.device_towards(peer) {
+                Ok(device) => node.direct = device,
+                Err(obstacle) => node.obstacle = obstacle,
+            }
+        } else {
+            // Without an uplink and a direct device, every frame takes `to_vxlan`, which encrypts it.
+            node.mtu = encrypted_mtu(clear_mtu);
+            node.obstacle = abi::OBSTACLE_ENCRYPTED;
         }
         state.nodes.insert(*index, node);
         state.peers.insert(node.addr, Peer { node: *index, ipv6: peer.addr.is_ipv6().into() });

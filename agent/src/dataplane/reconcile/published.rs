@@ -5,11 +5,13 @@ use std::path::PathBuf;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::map::{MapError, Maps};
+use swarmnet_model::NodeId;
 use swarmnet_model::labels::egress_source::SourceAddresses;
 use swarmnet_model::network::encryption::NodeEncryption;
 use tokio::sync::watch;
 
 use crate::dataplane::encryption::observe::own_key;
+use crate::dataplane::encryption::pairs;
 use crate::dataplane::ingress::firewall::WrittenSources;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::inputs::node_rules::NodeRules;
@@ -43,6 +45,8 @@ pub(crate) struct Published {
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
     /// This node's key, or the reason why it has none.
     pub(crate) encryption: watch::Sender<Option<NodeEncryption>>,
+    /// Nodes to which this one has switched from clear text.
+    pub(crate) encrypted_peers: watch::Sender<BTreeSet<NodeId>>,
     pub(crate) floating: FloatingAddresses,
     /// Applied changes that may end connections.
     pub(crate) resets: watch::Sender<Causes>,
@@ -93,6 +97,7 @@ impl Published {
         }
         if scope.includes_host() {
             self.encryption_state(inputs, outcome);
+            send_if_changed(&self.encrypted_peers, pairs::encrypted_peers(inputs));
             self.subnets(&inputs.snapshot, &inputs.node_rules);
             if let Some(desired) = ingress::floating::desired(inputs, is_current) {
                 self.floating.set_desired(desired);
@@ -117,6 +122,7 @@ impl Published {
         self.egress_sources.send_replace(SourceAddresses::new());
         self.floating.reset();
         self.encryption.send_replace(None);
+        self.encrypted_peers.send_replace(BTreeSet::new());
         self.sandboxes.send_replace(BTreeSet::new());
     }
 

@@ -97,6 +97,7 @@ impl World {
                 zones: Default::default(),
                 own_addresses: Default::default(),
                 floating: Default::default(),
+                switch: None,
                 routes_directly: false,
             };
             view.insert(ItemKey::Peer(node_id(n)), Item::Peer(peer));

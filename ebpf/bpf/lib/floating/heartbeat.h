@@ -7,6 +7,7 @@
 #define SWN_FLOATING_HEARTBEAT_H
 
 #include "lib/floating/address.h"
+#include "lib/inject.h"
 #include "lib/tunnel.h"
 
 #define STATE_AT (L3 + sizeof(struct probe_header))
@@ -39,13 +40,19 @@ static __noinline int answer_query(struct __sk_buff *skb, struct probe_header *h
 static __noinline int to_agent(struct __sk_buff *skb, struct probe_header *h, __u32 from)
 {
 	struct node *sender = bpf_map_lookup_elem(&nodes, &from);
+	struct conf *c = the_conf();
 
-	if (!sender)
+	if (!sender || !c)
 		DROP(DROP_VTEP_PEER);
 	h->nonce = bpf_ntohl(sender->addr);
 	if (bpf_skb_store_bytes(skb, L3, h, sizeof(*h), 0))
 		DROP(DROP_HELPER_FAILED);
-	return TC_ACT_UNSPEC;
+	if (!came_through_wireguard(skb))
+		return TC_ACT_UNSPEC;
+	/* The agent listens only on the device of the clear tunnel. */
+	if (write_injection(skb, from, INJECT_FOR_AGENT))
+		DROP(DROP_HELPER_FAILED);
+	return bpf_redirect(c->vx_if, BPF_F_INGRESS);
 }
 
 #endif /* SWN_FLOATING_HEARTBEAT_H */

@@ -25,7 +25,7 @@ pub(crate) fn are_read_and_set(lab: &Lab) {
     assert_contains(&settings("set registry.share-logins yes").stderr, "is not true or false");
     assert_contains(
         &settings("get colour").stderr,
-        "use failover.after, log-driver, network.direct-routing, publish.deny, rebalance",
+        "use failover.after, log-driver, network.direct-routing, network.encryption, publish.deny, rebalance",
     );
     assert_contains(&swarmnet(lab, "node01", "settings").stderr, "not a swarm manager");
 }
