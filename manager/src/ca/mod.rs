@@ -9,12 +9,15 @@
 //!   node:   Issue(CSR, no token) ─► certificate for the name it already has
 //! ```
 //!
+//! A joiner whose traffic must be encrypted gets its certificate only after a test (`join_encryption`).
+//!
 //! Invariants: the root's key is stored only in the cluster state; this folder chooses the names in a certificate,
 //! never the requester; a node exists in the cluster state before it gets its certificate.
 
 mod authority;
 mod failed_joins;
 mod issue;
+mod join_encryption;
 pub(crate) mod rotation;
 mod service;
 #[cfg(test)]
@@ -31,8 +34,9 @@ use tokio::sync::watch;
 pub use authority::read_key;
 pub use authority::{bridge, given_root, new_root};
 pub use issue::{CertificateRequest, NodeKey, Subject, issue};
+pub use join_encryption::{PORT_TEST_DATAGRAM, encryption_refusal};
 pub(crate) use service::certificate_of;
-pub use service::{CaService, IsCurrent};
+pub use service::{CaService, LeaderCheck};
 pub use signing::IssueError;
 pub use token::{BadToken, JoinToken, role_of};
 

@@ -1,6 +1,7 @@
 //! gRPC service `Ca`: join, renewal and return of nodes.
 
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
 use futures::future::BoxFuture;
@@ -10,10 +11,14 @@ use swarmnet_model::{
 };
 use swarmnet_proto::transport::{PeerAddr, PeerIdentity, TlsContext, name_leader, once_certified};
 use swarmnet_proto::v1::ca_server::Ca;
-use swarmnet_proto::v1::{GetRootRequest, GetRootResponse, IssueRequest, IssueResponse};
+use swarmnet_proto::v1::{
+    EncryptionNeed, GetRootRequest, GetRootResponse, IssueRequest, IssueResponse,
+};
+use tokio::net::UdpSocket;
 use tonic::{Request, Response, Status};
 
 use super::failed_joins::FailedJoins;
+use super::join_encryption::{self, Admission, Joiner, PORT_TEST_DATAGRAM};
 use super::token::{self, JoinToken};
 use super::{CertificateRequest, IssueError, Subject, issue};
 use crate::ids::OsIds;
@@ -22,15 +27,17 @@ use crate::store::{Change, ProposeError, Store};
 
 /// Docker's message for a token with a wrong secret.
 const WRONG_TOKEN: &str = "A valid join token is necessary to join this cluster";
+/// Datagrams for each request of a joining node that tests its encryption port; some may be lost.
+const PORT_TEST_COPIES: usize = 3;
 
-/// Returns whether this manager leads and its tables hold all writes acknowledged before the call.
-pub type IsCurrent = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
+/// Succeeds if this manager leads and its tables hold all writes acknowledged before the call; else `NotLeader`.
+pub type LeaderCheck = Box<dyn Fn() -> BoxFuture<'static, Result<(), ProposeError>> + Send + Sync>;
 
 /// Issues certificates to joining, renewing and returning nodes.
 pub struct CaService {
     store: Store,
     tls: TlsContext,
-    is_current: IsCurrent,
+    leader_check: LeaderCheck,
     failed_joins: Mutex<FailedJoins>,
 }
 
@@ -43,8 +50,8 @@ struct JoinRequest {
 }
 
 impl CaService {
-    pub fn new(store: Store, tls: TlsContext, is_current: IsCurrent) -> Self {
-        Self { store, tls, is_current, failed_joins: Mutex::default() }
+    pub fn new(store: Store, tls: TlsContext, leader_check: LeaderCheck) -> Self {
+        Self { store, tls, leader_check, failed_joins: Mutex::default() }
     }
 
     /// Creates the node in the cluster state, then issues its certificate. A node is identified by its key: when a node
@@ -61,6 +68,9 @@ impl CaService {
         if let Some(node) = holder(&tables, &key) {
             return self.certify(&node.id, request);
         }
+        // The refusals below are final, so they must not come from stale tables.
+        self.require_leader().await?;
+        let tables = self.store.snapshot();
         let joiner = JoinRequest {
             role,
             availability: availability(&issue_request.availability)?,
@@ -73,6 +83,10 @@ impl CaService {
         if let Some(rival) = address::rival(&tables, None, joiner.addr, Some(source)) {
             let text = format!("{} is the address of node {rival}", joiner.addr);
             return Err(Status::already_exists(text));
+        }
+        let encryption_need = check_encryption(&tables, joiner.addr, issue_request).await?;
+        if encryption_need.is_some() {
+            return Ok(IssueResponse { encryption_need, ..IssueResponse::default() });
         }
         let id = NodeId::generate(&mut OsIds);
         let node = new_node(id.clone(), joiner);
@@ -114,14 +128,16 @@ impl CaService {
         };
         // Unknown callers are refused before a majority is asked.
         returning(&self.store.snapshot(), issue_request, &request.key()).ok_or_else(stranger)?;
-        if !(self.is_current)().await {
-            return Err(Status::unavailable("this manager is not the leader: try another one"));
-        }
+        self.require_leader().await?;
         let tables = self.store.snapshot();
         let node = returning(&tables, issue_request, &request.key()).ok_or_else(stranger)?;
         tracing::info!(node.id = %node.id, "node reconnected with an expired certificate");
         let keys = if node.keys.is_empty() { vec![request.key()] } else { node.keys.clone() };
         self.certify_with_keys(node, keys, request).await
+    }
+
+    async fn require_leader(&self) -> Result<(), Status> {
+        (self.leader_check)().await.map_err(|error| refused(&error))
     }
 
     /// Writes the node's role and keys if they have changed, and issues the certificate.
@@ -172,6 +188,7 @@ impl CaService {
             role: node.role.as_str().to_owned(),
             certificate_pem: certificate_pem.into_bytes(),
             managers: managers(&tables),
+            encryption_need: None,
         })
     }
 }
@@ -197,6 +214,48 @@ pub(crate) fn certificate_of(
     let certificate = issue(cluster.signing_ca(), request, &subject, now, &mut OsIds)?;
     let bridge = cluster.ca_rotation.as_ref().map_or("", |rotation| &rotation.bridge_pem);
     Ok(certificate + bridge)
+}
+
+/// Returns `None` if the node at `addr` may join: it needs no encryption, or has passed the test.
+async fn check_encryption(
+    tables: &Tables,
+    addr: IpAddr,
+    issue_request: &IssueRequest,
+) -> Result<Option<EncryptionNeed>, Status> {
+    let port = u16::try_from(issue_request.encryption_port)
+        .map_err(|_| Status::invalid_argument("invalid encryption port"))?;
+    let joiner = Joiner {
+        addr,
+        data_path_addr: advertised(&issue_request.data_path_addr, addr)?,
+        encryption_port: (port != 0).then_some(port),
+        can_encrypt: issue_request.can_encrypt,
+    };
+    match join_encryption::decide(tables, joiner) {
+        Admission::Granted => Ok(None),
+        Admission::TooOld { refusal } => Err(Status::failed_precondition(refusal)),
+        Admission::Blocked(need) => Ok(Some(need)),
+        Admission::Untested { need, port } => {
+            let target = SocketAddr::new(joiner.data_path_addr, port);
+            if let Err(error) = send_port_test(target).await {
+                tracing::warn!(
+                    %error,
+                    %target,
+                    "cannot send datagrams to a joining node; its test of the encryption port fails"
+                );
+            }
+            Ok(Some(need))
+        }
+    }
+}
+
+async fn send_port_test(target: SocketAddr) -> io::Result<()> {
+    let any: IpAddr =
+        if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    for _ in 0..PORT_TEST_COPIES {
+        socket.send_to(PORT_TEST_DATAGRAM, target).await?;
+    }
+    Ok(())
 }
 
 fn read(issue_request: &IssueRequest) -> Result<CertificateRequest, Status> {
@@ -281,10 +340,10 @@ fn availability(text: &str) -> Result<Availability, Status> {
         .ok_or_else(|| Status::invalid_argument(format!("invalid Availability: {text:?}")))
 }
 
-/// Returns the node's advertised address, or else the source address of the request.
-fn advertised(text: &str, source: IpAddr) -> Result<IpAddr, Status> {
+/// Returns an address that the node advertises, or `default` for an empty text.
+fn advertised(text: &str, default: IpAddr) -> Result<IpAddr, Status> {
     let invalid = |_| Status::invalid_argument(format!("invalid advertise address {text:?}"));
-    let addr: IpAddr = if text.is_empty() { source } else { text.parse().map_err(invalid)? };
+    let addr: IpAddr = if text.is_empty() { default } else { text.parse().map_err(invalid)? };
     Ok(addr.to_canonical())
 }
 

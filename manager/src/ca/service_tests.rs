@@ -10,7 +10,9 @@ use swarmnet_model::{
     Version,
 };
 use swarmnet_proto::transport::join::{channel_to_pinned_root, fetch_root};
-use swarmnet_proto::transport::{NodeIdentity, PeerIdentity, RootDigest, TlsContext, serve};
+use swarmnet_proto::transport::{
+    NodeIdentity, PeerIdentity, RootDigest, TlsContext, named_leader, serve,
+};
 use swarmnet_proto::v1::ca_client::CaClient;
 use swarmnet_proto::v1::ca_server::CaServer;
 use swarmnet_proto::v1::{IssueRequest, IssueResponse};
@@ -22,7 +24,10 @@ use tonic::{Code, Status};
 
 use super::*;
 use crate::ids::OsIds;
-use crate::store::{Change, Store};
+use crate::store::{Change, LeaderHint, ProposeError, Store};
+
+/// Leader that a manager names while it is not current. No test connects to it.
+const LEADER: &str = "127.0.0.2:2377";
 
 /// Clock of the machine, because certificates are checked against the machine's time.
 struct TestClock;
@@ -61,8 +66,14 @@ impl TestCluster {
         let stop = CancellationToken::new();
         let is_current = Arc::new(AtomicBool::new(true));
         let current = Arc::clone(&is_current);
-        let ask: IsCurrent =
-            Box::new(move || Box::pin(std::future::ready(current.load(Ordering::Relaxed))));
+        let ask: LeaderCheck = Box::new(move || {
+            let leader = LeaderHint { node_id: NodeId::from_text("m2"), addr: LEADER.to_owned() };
+            let checked = match current.load(Ordering::Relaxed) {
+                true => Ok(()),
+                false => Err(ProposeError::NotLeader { leader: Some(leader) }),
+            };
+            Box::pin(std::future::ready(checked))
+        });
         let routes = Routes::new(CaServer::new(CaService::new(store.clone(), tls.clone(), ask)));
         let mut tasks = JoinSet::new();
         tls.set_members(members(store.watch()));
@@ -177,6 +188,17 @@ async fn a_wrong_secret_is_refused_in_dockers_words_and_leaves_no_node() {
     let status = cluster.join(wrong.as_secret().expose(), &key).await.unwrap_err();
     assert_eq!(status.code(), Code::InvalidArgument);
     assert_eq!(status.message(), "A valid join token is necessary to join this cluster");
+    assert!(cluster.store.snapshot().nodes.is_empty());
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_follower_decides_no_join_and_names_the_leader() {
+    let cluster = TestCluster::start().await;
+    cluster.is_current.store(false, Ordering::Relaxed);
+    let key = NodeKey::generate().unwrap();
+    let status = cluster.join(cluster.tokens.worker.expose(), &key).await.unwrap_err();
+    assert_eq!((status.code(), named_leader(&status)), (Code::Unavailable, Some(LEADER)));
     assert!(cluster.store.snapshot().nodes.is_empty());
     cluster.stop().await;
 }

@@ -236,7 +236,8 @@ fn nft(error: &str) -> CheckResult {
     )
 }
 
-/// Judges the readiness for encrypted networks. Most swarms have none, so nothing here is a fault.
+/// Judges the readiness for encryption. Most swarms need none, and a fault would block an upgrade or a migration, so
+/// nothing here is one. A join that needs encryption checks it again.
 fn encryption(facts: &MachineFacts) -> CheckResult {
     let port = facts.encryption_port;
     let taken = facts.taken.iter().find(|it| (it.protocol, it.port) == (Protocol::Udp, port));
@@ -244,19 +245,19 @@ fn encryption(facts: &MachineFacts) -> CheckResult {
     let taken = taken.filter(|_| facts.engine != EngineState::InSwarm);
     match (facts.has_wireguard, taken) {
         (false, _) => CheckResult::warning(
-            "the kernel has no WireGuard, so containers of encrypted networks do not run here",
+            "the kernel has no WireGuard, which encrypted networks and swarms with public addresses need",
             "install the package with the kernel's modules, then: modprobe wireguard",
         ),
         (true, Some(UsedPort { holder, .. })) => CheckResult::warning(
             format!(
-                "port {port}/udp, which encrypted networks need, is in use by {}",
+                "port {port}/udp, which encrypted networks and swarms with public addresses need, is in use by {}",
                 holder.as_deref().unwrap_or("a network device")
             ),
             "set encryption-port in /etc/swarmnet/swarmnet.toml to a free port",
         ),
-        (true, None) => {
-            CheckResult::good(format!("encrypted networks can use WireGuard, at {port}/udp"))
-        }
+        (true, None) => CheckResult::good(format!(
+            "encrypted networks and swarms with public addresses can use WireGuard, at {port}/udp"
+        )),
     }
 }
 

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use async_trait::async_trait;
 use swarmnet_agent::dataplane::DataPlane;
+use swarmnet_agent::dataplane::encryption::apply::{has_wireguard, remove_namespace};
 use swarmnet_agent::engine::facts::DaemonFacts;
 use swarmnet_agent::engine::image_store::ImageStore;
 use swarmnet_agent::engine::{DockerEngine, Engine, EngineError, take_down};
@@ -34,6 +35,7 @@ pub(crate) struct EngineAgents {
     engine_socket: PathBuf,
     api_socket: PathBuf,
     state_dir: PathBuf,
+    encryption_port: u16,
     image_cleanup: ImageCleanupConfig,
     plane: DataPlane,
     listeners: Arc<TaskListeners>,
@@ -52,6 +54,7 @@ impl EngineAgents {
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
+            encryption_port: config.node_rules.encryption_port(),
             image_cleanup: ImageCleanupConfig {
                 store: ImageStore::new(&config.engine),
                 max_age: config.image_max_age,
@@ -67,6 +70,19 @@ impl EngineAgents {
 impl Agents for EngineAgents {
     fn probe(&self) -> swarmnet_manager::NodeProbe {
         Arc::new(self.plane.node_probe())
+    }
+
+    fn encryption_port(&self) -> u16 {
+        self.encryption_port
+    }
+
+    async fn prepare_encryption(&self) -> anyhow::Result<()> {
+        ensure!(
+            has_wireguard().await,
+            "This node's kernel has no WireGuard: install the package with the kernel's modules, then run \
+             `modprobe wireguard`"
+        );
+        remove_namespace().await.context("This node cannot remove the tunnel of its earlier swarm")
     }
 
     async fn start(&self, parts: AgentParts) -> anyhow::Result<Arc<dyn AgentRole>> {

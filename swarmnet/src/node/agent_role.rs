@@ -33,6 +33,16 @@ pub(crate) trait Agents: Send + Sync + 'static {
 
     /// Returns the data plane's probe of other nodes, for a manager.
     fn probe(&self) -> swarmnet_manager::NodeProbe;
+
+    /// Returns the UDP port of this node's encrypted tunnel.
+    fn encryption_port(&self) -> u16;
+
+    /// Loads WireGuard, and removes a tunnel that an earlier swarm has left at the port. Only for a
+    /// node outside a swarm.
+    ///
+    /// # Errors
+    /// A sentence for the user, without its full stop.
+    async fn prepare_encryption(&self) -> anyhow::Result<()>;
 }
 
 /// Agent of this node with its data plane, for requests of the API.

@@ -2,16 +2,15 @@
 //! Repeats until success or a final refusal.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_engine_api::JoinRequest;
 use swarmnet_manager::ca::{BadToken, JoinToken, NodeKey};
 use swarmnet_model::defaults::CONTROL_PORT;
-use swarmnet_model::limits::CALL_TIMEOUT;
 use swarmnet_model::{Backoff, CallError, Code, SecretText};
 use swarmnet_proto::transport::join::{JoinError, channel_to_pinned_root, fetch_root};
 use swarmnet_proto::transport::{NodeIdentity, TlsContext, named_leader};
-use swarmnet_proto::v1::ca_client::CaClient;
 use swarmnet_proto::v1::{IssueRequest, IssueResponse};
 use tonic::{Code as Grpc, Status};
 
@@ -20,6 +19,7 @@ use super::agent_role::Agents;
 use super::file::NodeFile;
 use super::identity::IdentityFiles;
 use super::interfaces;
+use super::join_encryption::request_certificate;
 use super::member::Member;
 use super::pending_join::PendingJoin;
 use crate::files::ensure_directory;
@@ -36,6 +36,7 @@ pub(crate) struct JoinPlan {
     token: JoinToken,
     availability: &'static str,
     advertise: Option<IpAddr>,
+    data_path: Option<IpAddr>,
     key: NodeKey,
 }
 
@@ -70,7 +71,7 @@ pub(crate) fn plan(
         data_path: &request.data_path_addr,
     };
     let addresses = advertise::for_join(given, &interfaces::known()?)?;
-    let plan = JoinPlan::new(request, addresses.advertise.map(|(addr, _)| addr), known)?;
+    let plan = JoinPlan::new(request, &addresses, known)?;
     let seen = || plan.remotes.iter().find_map(|remote| interfaces::source_towards(remote));
     if addresses.data_path.is_some() {
         advertise::check_version(plan.advertise.or_else(seen), addresses.data_path)?;
@@ -85,7 +86,7 @@ impl JoinPlan {
     /// `invalid join token`; `at least 1 RemoteAddr is required to join`.
     fn new(
         request: &JoinRequest,
-        advertise: Option<IpAddr>,
+        addresses: &NodeAddresses,
         known: Option<&SecretText>,
     ) -> Result<Self, CallError> {
         if request.remote_addrs.is_empty() {
@@ -104,7 +105,8 @@ impl JoinPlan {
             remotes: request.remote_addrs.iter().map(|addr| with_port(addr)).collect(),
             token,
             availability: request.availability.as_str(),
-            advertise,
+            advertise: addresses.advertise.map(|(addr, _)| addr),
+            data_path: addresses.data_path,
             key,
         })
     }
@@ -117,11 +119,11 @@ impl JoinPlan {
     /// Asks all managers in turn, and again after a pause, until a manager gives a certificate.
     ///
     /// # Errors
-    /// Docker's text if the token can never be accepted.
-    pub(crate) async fn run(self) -> Result<JoinedSwarm, CallError> {
+    /// Docker's text if the token can never be accepted; the obstacles to encryption, if that is needed.
+    pub(crate) async fn run(self, agents: Arc<dyn Agents>) -> Result<JoinedSwarm, CallError> {
         let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
-            match self.round().await {
+            match self.round(agents.as_ref()).await {
                 Ok(joined) => return Ok(joined),
                 Err(JoinFailure::Final(error)) => return Err(error),
                 Err(JoinFailure::Passing(reason)) => {
@@ -132,10 +134,10 @@ impl JoinPlan {
         }
     }
 
-    async fn round(&self) -> Result<JoinedSwarm, JoinFailure> {
+    async fn round(&self, agents: &dyn Agents) -> Result<JoinedSwarm, JoinFailure> {
         let mut reasons = Vec::new();
         for addr in &self.remotes {
-            match self.ask(addr).await {
+            match self.ask(addr, agents).await {
                 Err(JoinFailure::Passing(reason)) => reasons.push(reason),
                 other => return other,
             }
@@ -144,16 +146,16 @@ impl JoinPlan {
     }
 
     /// Asks a manager, and then the leader if that manager does not lead.
-    async fn ask(&self, addr: &str) -> Result<JoinedSwarm, JoinFailure> {
+    async fn ask(&self, addr: &str, agents: &dyn Agents) -> Result<JoinedSwarm, JoinFailure> {
         let root =
             fetch_root(addr, self.token.digest()).await.map_err(|error| self.not_pinned(&error))?;
-        let status = match self.issue(addr, &root).await {
+        let status = match self.issue(addr, &root, agents).await {
             Ok(response) => return joined(&self.key, root, addr, response),
             Err(status) => status,
         };
         match named_leader(&status).filter(|leader| *leader != addr) {
             None => Err(understand(addr, &status)),
-            Some(leader) => match self.issue(leader, &root).await {
+            Some(leader) => match self.issue(leader, &root, agents).await {
                 Ok(response) => joined(&self.key, root, leader, response),
                 Err(status) => Err(understand(leader, &status)),
             },
@@ -162,7 +164,12 @@ impl JoinPlan {
 
     /// Requests the certificate. The token is sent only here, over a connection verified with the
     /// root certificate.
-    async fn issue(&self, addr: &str, root: &str) -> Result<IssueResponse, Status> {
+    async fn issue(
+        &self,
+        addr: &str,
+        root: &str,
+        agents: &dyn Agents,
+    ) -> Result<IssueResponse, Status> {
         let channel = channel_to_pinned_root(addr, root)
             .map_err(|error| Status::internal(error.to_string()))?;
         let request = IssueRequest {
@@ -170,11 +177,10 @@ impl JoinPlan {
             token: self.token.as_secret().expose().to_owned(),
             availability: self.availability.to_owned(),
             advertise_addr: self.advertise.map(|addr| addr.to_string()).unwrap_or_default(),
+            data_path_addr: self.data_path.map(|addr| addr.to_string()).unwrap_or_default(),
             ..IssueRequest::default()
         };
-        let mut client = CaClient::new(channel);
-        let answer = tokio::time::timeout(CALL_TIMEOUT, client.issue(request)).await;
-        Ok(answer.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner())
+        request_certificate(&channel, request, agents).await
     }
 
     fn not_pinned(&self, error: &JoinError) -> JoinFailure {
@@ -274,18 +280,23 @@ mod tests {
         }
     }
 
+    fn new_plan(request: &JoinRequest) -> Result<JoinPlan, CallError> {
+        let listen = (IpAddr::from([0, 0, 0, 0]), CONTROL_PORT);
+        JoinPlan::new(request, &NodeAddresses { listen, advertise: None, data_path: None }, None)
+    }
+
     const TOKEN: &str = "SWMTKN-1-0xdwn4gbg2dw815sd1iujcxomvqxt5dlm3fuqqphewrclky7xb-\
                          8grb89se7fgg71dttahmugmux";
 
     #[test]
     fn managers_without_a_port_are_asked_on_the_usual_one() {
-        let plan = JoinPlan::new(&request(TOKEN), None, None).unwrap();
+        let plan = new_plan(&request(TOKEN)).unwrap();
         assert_eq!(plan.remotes, ["10.20.20.100:2377", "10.20.20.110:99"]);
     }
 
     #[test]
     fn a_malformed_token_is_refused_in_dockers_words() {
-        let error = JoinPlan::new(&request("SWMTKN-2-aaa"), None, None).unwrap_err();
+        let error = new_plan(&request("SWMTKN-2-aaa")).unwrap_err();
         assert_eq!(
             (error.code, error.to_string().as_str()),
             (Code::InvalidArgument, "invalid join token")
@@ -295,7 +306,7 @@ mod tests {
     #[test]
     fn a_join_without_addresses_gets_dockers_error() {
         let nobody = JoinRequest { remote_addrs: vec![], ..request(TOKEN) };
-        let error = JoinPlan::new(&nobody, None, None).unwrap_err();
+        let error = new_plan(&nobody).unwrap_err();
         assert_eq!(error.to_string(), "at least 1 RemoteAddr is required to join");
     }
 
@@ -303,7 +314,7 @@ mod tests {
     fn a_foreign_root_is_named_by_the_fingerprint_that_was_expected() {
         // Recorded: an engine that was given this token and asked another cluster.
         let token = format!("SWMTKN-1-{}q-azlz13wm1x6jl4vild0cvc9q0", "1".repeat(49));
-        let plan = JoinPlan::new(&request(&token), None, None).unwrap();
+        let plan = new_plan(&request(&token)).unwrap();
         let JoinFailure::Final(error) = plan.not_pinned(&JoinError::Fingerprint) else { panic!() };
         assert_eq!(
             error.to_string(),

@@ -30,6 +30,7 @@ mod identity;
 mod init;
 mod interfaces;
 mod join;
+mod join_encryption;
 mod leave;
 mod locking;
 mod manager_role;

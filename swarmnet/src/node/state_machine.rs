@@ -306,7 +306,7 @@ impl Node {
     fn begin_join(&mut self, plan: JoinPlan, addresses: NodeAddresses, reply: Option<Answer<()>>) {
         let (remotes, answer_by) = (plan.remotes.clone(), Instant::now() + JOIN_TIMEOUT);
         self.error = None;
-        self.attempt.spawn(plan.run());
+        self.attempt.spawn(plan.run(Arc::clone(&self.agents)));
         self.membership = Membership::Joining(JoinAttempt { remotes, addresses, reply, answer_by });
     }
 

@@ -118,6 +118,8 @@ pub(crate) fn nodes_meet_by_addresses_that_no_device_holds(lab: &Lab) {
     change_routes("add");
     let master = elastic("master");
     lab.docker(&format!("swarm init --advertise-addr {master}"));
+    // These addresses are public, and the case is about plain VXLAN.
+    lab.ok("master", &["swarmnet", "settings", "set", "network.encryption", "never"]);
     lab.apply_variant_to_swarm();
     let token = lab.docker("swarm join-token --quiet worker");
     for host in &HOSTS[1..] {

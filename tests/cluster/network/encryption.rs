@@ -1,9 +1,14 @@
-//! Encrypted networks as users meet them. The lab's hosts share this machine's kernel: without
-//! WireGuard, tasks wait and every command says why; with it, they run.
+//! Encrypted networks, and nodes with public addresses, as users meet them. The lab's hosts share this machine's
+//! kernel: without WireGuard, tasks wait, joins are refused, and every command says why; with it, they work.
 
 use swarmnet_agent::netlink::wireguard::Wireguard;
+use swarmnet_tests::harness::clients::Client;
+use swarmnet_tests::harness::engine::Engine;
 
-use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
+use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
+use crate::operations::setup::block;
+use crate::support::echo_client::{ECHO_SERVER, Echo, Transfer};
+use crate::support::releases::{Installation, await_takeover, current_program};
 
 const STACK: &str = r#"
 version: "3.8"
@@ -19,6 +24,10 @@ networks:
       encrypted: ""
 "#;
 const REASON: &str = "its kernel has no WireGuard";
+/// Public address of master in the lab's cloud.
+const PUBLIC_MASTER: &str = "203.0.113.100";
+const ENCRYPTION_PORT: &str = "udp dport 7946";
+const NEVER: &str = "swarmnet settings set network.encryption never";
 
 pub(crate) fn a_stack_runs_encrypted_or_says_why_not(lab: &Lab) {
     lab.form();
@@ -64,4 +73,140 @@ fn every_command_names_the_reason(lab: &Lab) {
     lab.docker("network rm second");
     let bridge = lab.refused("master", "network create -d bridge --scope swarm -o encrypted x");
     assert_contains(&bridge, "encrypted networks of drivers other than overlay are not supported");
+}
+
+/// Starts a swarm at the public address of master; returns the docker command that joins it.
+fn init_in_public(lab: &Lab) -> String {
+    lab.docker(&format!("swarm init --advertise-addr {PUBLIC_MASTER}"));
+    let token = lab.docker("swarm join-token --quiet worker");
+    format!("swarm join --token {} {PUBLIC_MASTER}:2377", token.trim())
+}
+
+fn run(lab: &Lab, host: &str, line: &str) {
+    lab.ok(host, &["sh", "-ec", line]);
+}
+
+/// Waits until `swarmnet status` ends with exit code 0, and prints an expected text.
+fn await_status(lab: &Lab, what: &str, is_expected: impl Fn(&str) -> bool) {
+    wait_for(what, || {
+        let status = lab.on("master", &[current_program().to_str().unwrap(), "status"]);
+        status.ok() && is_expected(&status.text())
+    });
+}
+
+fn await_clean_status(lab: &Lab) {
+    await_status(lab, "a status without encryption findings", |text| !text.contains("encrypt"));
+}
+
+pub(crate) fn a_public_node_joins_only_if_it_can_encrypt(engine: Engine) {
+    let lab = &Lab::on_engine(engine, "public", &["--cloud"]);
+    let has_wireguard = Wireguard::open().is_ok();
+    let join = init_in_public(lab);
+    lab.apply_variant_to_swarm();
+    block(lab, ENCRYPTION_PORT);
+    let missing = match has_wireguard {
+        true => ["`ufw allow 7946/udp`", "security groups"],
+        false => ["`modprobe wireguard`", "master (its kernel has no WireGuard) cannot encrypt"],
+    };
+    // The manager reports its own lack shortly after `init`.
+    wait_for("a refusal that names what is missing", || {
+        let refusal = lab.refused("node01", &join);
+        assert_contains(&refusal, "its address 203.0.113.110 is public");
+        assert_contains(&refusal, NEVER);
+        missing.iter().all(|words| refusal.contains(words))
+    });
+    assert_eq!(lab.nodes_at("master").len(), 1);
+    let state = lab.ok("node01", &["docker", "info", "--format", "{{.Swarm.LocalNodeState}}"]);
+    assert_eq!(state.trim(), "inactive");
+    await_clean_status(lab);
+
+    if has_wireguard {
+        lab.switch_nft("delete table ip fault");
+        // The second join finds the port free again.
+        for _ in 0..2 {
+            run(lab, "node01", &format!("docker {join}"));
+            wait_for("the tunnel", || lab.sh("node01", "ip link show swn-wx").ok());
+            run(lab, "node01", "docker swarm leave");
+        }
+        block(lab, ENCRYPTION_PORT);
+    }
+
+    run(lab, "master", NEVER);
+    run(lab, "node01", &format!("docker {join}"));
+    lab.create("--name web --constraint node.hostname==node01 --publish 8080:80 whoami");
+    lab.await_page("client", &format!("http://{PUBLIC_MASTER}:8080/"));
+    lab.stop();
+}
+
+/// Creates an echo server on node01; returns its clients on the overlay and through the mesh of master.
+fn create_echo_clients(lab: &Lab) -> [Client; 2] {
+    lab.docker("network create --driver overlay flat");
+    let on_node = "--network flat --constraint node.hostname==";
+    lab.create(&format!("--name server {on_node}node01 --publish 8080:80 {ECHO_SERVER}"));
+    lab.create(&format!("--name caller {on_node}master {SLEEPER}"));
+    let server = lab.address_in("node01", "server", "eth0");
+    let echoes = |target: &str| format!("echo hello | nc -w 1 {target} | grep -q hello");
+    wait_for("the echo server", || {
+        lab.beside("master", "caller", &["sh", "-c", &echoes(&format!("{server} 80"))]).ok()
+            && lab.sh("client", &echoes(&format!("{PUBLIC_MASTER} 8080"))).ok()
+    });
+    [
+        Client::in_task(lab, "master", "caller", &format!("{server}:80")),
+        Client::outside(lab, &format!("{PUBLIC_MASTER}:8080")),
+    ]
+}
+
+pub(crate) fn an_upgrade_at_public_addresses_loses_no_connection(engine: Engine) {
+    let installation = Installation::of_last_release();
+    let lab = &installation.start_swarm(engine, "switch", &["--cloud"]);
+    // The lab has formed its swarm at the private addresses.
+    for host in HOSTS.iter().rev() {
+        run(lab, host, "docker swarm leave --force");
+    }
+    let join = init_in_public(lab);
+    for host in &HOSTS[1..] {
+        run(lab, host, &format!("docker {join}"));
+    }
+    wait_for("all nodes", || lab.ready_nodes() == HOSTS.len());
+    let clients = create_echo_clients(lab);
+    let transfers = clients.each_ref().map(Transfer::start);
+    let mut idle = clients.each_ref().map(Echo::connect);
+
+    // The closed port keeps the pairs in clear text on a kernel with WireGuard, too.
+    block(lab, ENCRYPTION_PORT);
+    installation.replace(&current_program());
+    for host in HOSTS {
+        lab.restart_daemon(host);
+        await_takeover(lab, host);
+        wait_for("all nodes", || lab.ready_nodes() == HOSTS.len());
+        transfers.iter().for_each(Transfer::await_block);
+    }
+    let has_wireguard = Wireguard::open().is_ok();
+    let cause = if has_wireguard { "let 7946/udp pass" } else { REASON };
+    await_status(lab, "the warning", |text| {
+        ["is not encrypted yet", cause, NEVER].iter().all(|words| text.contains(words))
+    });
+    transfers.iter().for_each(Transfer::await_block);
+
+    if has_wireguard {
+        lab.switch_nft("delete table ip fault");
+        await_clean_status(lab);
+        // From here on, only the encrypted tunnel can carry the connections.
+        block(lab, "udp dport 4789");
+    } else {
+        run(
+            lab,
+            "master",
+            &format!("{} settings set network.encryption never", current_program().display()),
+        );
+        await_clean_status(lab);
+    }
+    for transfer in transfers {
+        transfer.await_block();
+        transfer.finish();
+    }
+    for connection in &mut idle {
+        connection.exchange();
+    }
+    lab.stop();
 }

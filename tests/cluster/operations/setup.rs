@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use swarmnet_tests::harness::engine::Engine;
 use tempfile::TempDir;
 
-use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
+use crate::lab::{HOSTS, Lab, assert_contains, binaries};
 use crate::platforms::products::swarmnet;
 
 /// Writes the stand-ins; `$0` is the command of the lab. All hosts of a lab have one boot id.
@@ -71,6 +71,12 @@ fn addresses(lab: &Lab) -> [String; 3] {
     })
 }
 
+/// Lets the cloud's router drop packets, until the table `fault` is deleted.
+pub(crate) fn block(lab: &Lab, rule: &str) {
+    let chain = format!("chain c {{ type filter hook forward priority 0; {rule} drop; }}");
+    lab.switch_nft(&format!("add table ip fault {{ {chain}; }}"));
+}
+
 pub(crate) fn prefers_the_private_network(engine: Engine) {
     let lab = &Lab::on_engine(engine, "setup", &["--cloud"]);
     let admin = Administrator::new(lab);
@@ -79,14 +85,14 @@ pub(crate) fn prefers_the_private_network(engine: Engine) {
         "Please login as the user \"ubuntu\"",
     );
     for (rule, port) in [("tcp dport 2377", "2377/tcp"), ("udp dport 4789", "4789/udp")] {
-        lab.switch_nft(&format!("add table ip fault {{ chain c {{ type filter hook forward priority 0; {rule} drop; }}; }}"));
+        block(lab, rule);
         let said = admin.types("swarmnet setup master node01", false);
         assert_contains(&said, &format!("✗ {port} is blocked from"));
         assert_contains(&said, "nothing was changed");
         lab.switch_nft("delete table ip fault");
     }
     assert_eq!(addresses(lab), ["", "", ""]);
-    assert!(!admin.types("swarmnet setup master node01", true).contains("public"));
+    admin.types("swarmnet setup master node01", true);
     let said = admin.types("swarmnet setup --advertise-addr eth0 master node01 node02", false);
     assert_contains(
         &said,
@@ -94,25 +100,28 @@ pub(crate) fn prefers_the_private_network(engine: Engine) {
     );
     admin.types("swarmnet setup master node02", true);
     assert_eq!(addresses(lab), HOSTS.map(crate::lab::address));
-    assert!(!swarmnet(lab, "master", "status").contains("public addresses"));
+    assert!(!swarmnet(lab, "master", "status").contains("encrypt"));
 
     for host in HOSTS.iter().rev() {
         lab.ok(host, &["sh", "-ec", "docker swarm leave --force; ip address flush dev eth1; ip address del $0/16 dev eth0", &crate::lab::address(host).replace("10.20.20", "10.19.0")]);
     }
-    asks_before_it_uses_public_addresses(lab, &admin);
+    tests_the_ports_that_public_addresses_use(lab, &admin);
     lab.stop();
 }
 
-fn asks_before_it_uses_public_addresses(lab: &Lab, admin: &Administrator) {
-    let at_terminal =
-        |answer| format!("echo {answer} | script -qec 'swarmnet setup master node01' /dev/null");
-    let said = admin.types(&at_terminal("n"), false);
-    for words in ["203.0.113.110 is public", "--opt encrypted", "[y/N]", "nothing was changed"] {
-        assert_contains(&said, words);
-    }
-    assert_eq!(addresses(lab), ["", "", ""]);
-    admin.types(&at_terminal("y"), true);
-    assert_contains(&admin.types("swarmnet setup master node02", true), "203.0.113.120 is public");
-    let warning = "! swarm: network ingress is not encrypted, and master, node01, node02 communicate over public addresses";
-    wait_for(warning, || swarmnet(lab, "master", "status").contains(warning));
+/// The first join is refused on every kernel: for its port, or for the lack of WireGuard.
+fn tests_the_ports_that_public_addresses_use(lab: &Lab, admin: &Administrator) {
+    const SETUP: &str = "swarmnet setup master node01";
+    block(lab, "udp dport { 4789, 7946 }");
+    let said = admin.types(SETUP, false);
+    assert_contains(&said, "no firewall blocks 2377/tcp between 203.0.113.110 and 203.0.113.100");
+    assert_contains(&said, "its address 203.0.113.110 is public");
+    assert_contains(&said, "`swarmnet settings set network.encryption never` on a manager.");
+    assert_eq!(addresses(lab), ["203.0.113.100", "", ""]);
+
+    lab.ok("master", &["swarmnet", "settings", "set", "network.encryption", "never"]);
+    assert_contains(&admin.types(SETUP, false), "✗ 4789/udp is blocked from");
+    lab.switch_nft("delete table ip fault");
+    admin.types(SETUP, true);
+    assert_eq!(addresses(lab), ["203.0.113.100", "203.0.113.110", ""]);
 }

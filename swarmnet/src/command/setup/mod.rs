@@ -153,8 +153,6 @@ async fn prepare<'a>(
                 .context("an upgrade needs a healthy swarm, or --ignore-faults")?;
         }
     }
-    network::warn_of_public(&setup, !args.dry_run && args.advertise_addr.is_none(), progress)
-        .await?;
     Ok(setup)
 }
 

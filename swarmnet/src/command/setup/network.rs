@@ -1,12 +1,13 @@
-//! The network between the nodes: finds it, tries its ports, and says what a public one exposes.
+//! The network between the nodes: finds it, and tries its ports.
 
-use std::io::{IsTerminal as _, stdin};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use swarmnet_docker_client::objects::Swarm;
 use swarmnet_model::Role;
 use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
+use swarmnet_model::labels::SwarmLabels;
+use swarmnet_model::network::node_encryption::EncryptionMode;
 use swarmnet_model::node::host_network::is_public;
 
 use super::apply::Setup;
@@ -15,15 +16,6 @@ use super::plan::Action;
 use super::progress::{PARALLEL, Progress};
 use super::ssh::Host;
 use super::{address, paths};
-use crate::cli::output::stdout;
-
-const EXPOSED: &str = "
-! These nodes would talk at public addresses. Their overlay networks and the routing mesh use VXLAN, which is neither
-  encrypted nor authenticated: whoever is on the way can read and forge the packets of your containers.
-  - Best: give the hosts a private network or a VPN. This command finds it; --advertise-addr names it.
-  - Else: let only the nodes reach 4789/udp, create each network with --opt encrypted, and before the first service run
-    docker network rm ingress; docker network create --driver overlay --ingress --opt encrypted ingress
-";
 
 /// Adds the routes between the new hosts and the leader, or the host that will be the leader.
 pub(super) async fn observe(
@@ -52,6 +44,8 @@ pub(super) async fn observe(
 }
 
 /// Tries the swarm's ports between each host that joins and the manager.
+///
+/// An encrypted pair does not use the VXLAN port. The join itself tests the encryption port, which only the daemon knows.
 pub(super) async fn try_ports(setup: &Setup<'_>, progress: &Progress<'_>) -> anyhow::Result<()> {
     let join = |host: usize| {
         setup.steps.iter().find_map(|step| match *step {
@@ -63,7 +57,8 @@ pub(super) async fn try_ports(setup: &Setup<'_>, progress: &Progress<'_>) -> any
     if joining.is_empty() {
         return Ok(());
     }
-    let (manager, at) = (&setup.hosts[setup.manager], data_path(setup).await?);
+    let manager = &setup.hosts[setup.manager];
+    let (at, encryption) = data_path(setup).await?;
     let try_host = async |index: usize| {
         let (host, (address, role)) =
             (&setup.hosts[index], join(index).context("it does not join")?);
@@ -75,8 +70,10 @@ pub(super) async fn try_ports(setup: &Setup<'_>, progress: &Progress<'_>) -> any
         if role == Role::Manager {
             paths::try_tcp(manager, (address, CONTROL_PORT).into()).await?;
         }
-        let arrives = paths::try_udp(manager, host, (address, at.port()).into()).await?;
-        let leaves = paths::try_udp(host, manager, at).await?;
+        let uses_vxlan_port = !encryption.applies_between(address, at.ip());
+        let arrives =
+            uses_vxlan_port && paths::try_udp(manager, host, (address, at.port()).into()).await?;
+        let leaves = uses_vxlan_port && paths::try_udp(host, manager, at).await?;
         let udp = match (arrives, leaves) {
             (true, true) => format!(" and {}/udp", at.port()),
             (true, false) => format!(", and {}/udp to this host,", at.port()),
@@ -94,47 +91,18 @@ pub(super) async fn try_ports(setup: &Setup<'_>, progress: &Progress<'_>) -> any
     progress.on_each(joining, PARALLEL, try_host).await.map(drop)
 }
 
-/// Returns the manager's address with the swarm's VXLAN port.
-async fn data_path(setup: &Setup<'_>) -> anyhow::Result<SocketAddr> {
+/// Returns the manager's address with the swarm's VXLAN port, and the setting `network.encryption`.
+async fn data_path(setup: &Setup<'_>) -> anyhow::Result<(SocketAddr, EncryptionMode)> {
     if let Some(address) = setup.facts[setup.manager].node_address {
         let swarm: Swarm = setup.hosts[setup.manager].get("/swarm").await?;
         let port = Some(swarm.data_path_port).filter(|port| *port != 0);
-        return Ok((address, port.unwrap_or(DATA_PATH_PORT)).into());
+        let labels = SwarmLabels::from(swarm.spec.labels.clone());
+        let encryption = labels.options().encryption.unwrap_or(EncryptionMode::Auto);
+        return Ok(((address, port.unwrap_or(DATA_PATH_PORT)).into(), encryption));
     }
-    Ok((new_addresses(setup).next().context("no host begins the swarm")?.1, DATA_PATH_PORT).into())
-}
-
-fn new_addresses(setup: &Setup<'_>) -> impl Iterator<Item = (usize, IpAddr)> {
-    setup.steps.iter().filter_map(|(host, action)| match action {
-        Action::Init(address) | Action::Join(address, _) => Some((*host, *address)),
+    let first = setup.steps.iter().find_map(|(_, action)| match action {
+        Action::Init(address) | Action::Join(address, _) => Some(*address),
         Action::Upgrade | Action::Install | Action::Promote => None,
-    })
-}
-
-/// Names the new nodes with public addresses, and with `asks` lets a person at a terminal decide.
-pub(super) async fn warn_of_public(
-    setup: &Setup<'_>,
-    asks: bool,
-    progress: &Progress<'_>,
-) -> anyhow::Result<()> {
-    let public = Vec::from_iter(new_addresses(setup).filter(|(_, address)| is_public(*address)));
-    if public.is_empty() {
-        return Ok(());
-    }
-    public
-        .iter()
-        .for_each(|(host, address)| progress.print(*host, &format!("! {address} is public")));
-    writeln!(stdout(), "{EXPOSED}")?;
-    if asks && stdin().is_terminal() {
-        writeln!(stdout(), "Continue with the public addresses? [y/N]")?;
-        // A thread of its own reads, so that Ctrl-C ends the command meanwhile.
-        let (answered, answer) = tokio::sync::oneshot::channel();
-        std::thread::spawn(|| answered.send(stdin().lines().next()));
-        let answer = answer.await?.transpose()?.unwrap_or_default();
-        ensure!(
-            matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"),
-            "the answer was not yes"
-        );
-    }
-    Ok(())
+    });
+    Ok(((first.context("no host begins the swarm")?, DATA_PATH_PORT).into(), EncryptionMode::Auto))
 }

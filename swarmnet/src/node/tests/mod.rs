@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use async_trait::async_trait;
 use swarmnet_engine_api::{ControlPlane, InitRequest, JoinRequest, LocalState};
+use swarmnet_model::labels::ENCRYPTION;
 use swarmnet_model::{
     Availability, Call, CallError, CertificateCommand, ClusterSpec, Code, NetworkId, NodeId, Role,
     Version,
@@ -30,7 +31,8 @@ mod stored_state;
 type CertificateCommands = watch::Sender<Option<CertificateCommand>>;
 
 /// Agents that do nothing; what managers would tell of the node's certificate, the test tells.
-struct IdleAgents(watch::Sender<ManagerAddresses>, CertificateCommands, HostNames);
+/// The number is the encryption port.
+struct IdleAgents(watch::Sender<ManagerAddresses>, CertificateCommands, HostNames, u16);
 
 struct IdleAgent(watch::Sender<ManagerAddresses>, CertificateCommands, HostNames);
 
@@ -41,6 +43,14 @@ type HostNames = watch::Sender<(String, String)>;
 impl Agents for IdleAgents {
     fn probe(&self) -> swarmnet_manager::NodeProbe {
         Arc::new(|_| false)
+    }
+
+    fn encryption_port(&self) -> u16 {
+        self.3
+    }
+
+    async fn prepare_encryption(&self) -> anyhow::Result<()> {
+        Ok(())
     }
 
     async fn start(&self, parts: AgentParts) -> anyhow::Result<Arc<dyn AgentRole>> {
@@ -105,7 +115,12 @@ impl TestNode {
         let (mut node, requests, status) = Node::new(
             dir.path().join("state"),
             dir.path().join("engine.sock"),
-            Arc::new(IdleAgents(managers.clone(), certificate_command.clone(), names.clone())),
+            Arc::new(IdleAgents(
+                managers.clone(),
+                certificate_command.clone(),
+                names.clone(),
+                port,
+            )),
         );
         node.resume().await;
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
@@ -290,6 +305,35 @@ async fn a_worker_joins_says_what_it_is_and_leaves() {
     assert!(nodes.contains_key(&local.node_id.unwrap()));
     worker.control.leave(false).await.unwrap();
     worker.assert_no_trace();
+    worker.stop().await;
+    manager.stop().await;
+}
+
+#[tokio::test]
+async fn a_node_that_must_encrypt_joins_only_with_a_free_port() {
+    let (manager, worker) = (TestNode::start().await, TestNode::start().await);
+    let mut init = manager.init_request();
+    init.spec.labels.extend([(ENCRYPTION.name.to_owned(), "always".to_owned())]);
+    manager.control.init(init).await.unwrap();
+    // At the manager's own address, the worker would count as the same host.
+    let request = JoinRequest {
+        advertise_addr: "127.0.0.2".into(),
+        ..worker.join_request(&manager, &manager.worker_token().await)
+    };
+    let taken = std::net::UdpSocket::bind(("127.0.0.1", worker.port)).unwrap();
+    let error = worker.control.join(request.clone()).await.unwrap_err().to_string();
+    let port = format!("port {}/udp", worker.port);
+    for words in ["is `always`", port.as_str(), "set encryption-port", "network.encryption never"] {
+        assert!(error.contains(words), "{error}");
+    }
+    assert_eq!(worker.control.local_node().state, LocalState::Inactive);
+    worker.assert_no_trace();
+    assert_eq!(manager.control.read().await.unwrap().nodes.len(), 1);
+
+    drop(taken);
+    worker.control.join(request).await.unwrap();
+    assert_eq!(manager.control.read().await.unwrap().nodes.len(), 2);
+    std::net::UdpSocket::bind(("127.0.0.1", worker.port)).expect("the port is free for the tunnel");
     worker.stop().await;
     manager.stop().await;
 }
