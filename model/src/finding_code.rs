@@ -251,6 +251,9 @@ codes! {
             message: "two hosts have the identity of this node",
             cause: "a virtual machine was [cloned](../concepts/operations.md#snapshots-and-clones) after it had joined",
             fix: "run `docker swarm leave` on the clone, and join it again";
+        AddressGone = "address-gone", "a node has lost its address, and no other one clearly replaces it",
+            message: "its own address 10.20.20.100 is gone from eth0<br>its data path address … is gone from eth1",
+            fix: "restore the address, or [choose another one](../concepts/operations.md#change-a-nodes-ip-address)";
         NodeFlapping = "node-flapping", "a node repeatedly loses its session",
             message: "this node is flapping",
             cause: "it missed its heartbeats three times within an hour",

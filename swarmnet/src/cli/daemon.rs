@@ -1,8 +1,9 @@
 //! Command line arguments of `swarmnet daemon`.
 
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgAction, Args, ValueEnum};
 use swarmnet_agent::dataplane::kernel::loader::Attach;
 
 use super::common::path;
@@ -146,6 +147,9 @@ pub(crate) struct DaemonArgs {
     /// Remove this node's data plane and exit; used to uninstall swarmnet
     #[arg(long)]
     pub(crate) cleanup: bool,
+    /// Replace this node's advertise or data path address and exit; applies when the daemon restarts
+    #[arg(long, value_names = ["OLD", "NEW"], num_args = 2, action = ArgAction::Set, conflicts_with = "cleanup")]
+    pub(crate) replace_addr: Vec<Ipv4Addr>,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -1,5 +1,5 @@
-//! Findings of `swarmnet status` about the options of the daemon and of its engine, hidden volumes, the firewall, bans
-//! and full tables.
+//! Findings of `swarmnet status` about the node's addresses, the options of the daemon and of its engine, hidden
+//! volumes, the firewall, bans and full tables.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use crate::config::{Config, firewall_mode};
 use crate::engine::second_writers;
 use crate::engine::setup::EngineSetup;
+use crate::node::lost_address;
 
 /// Shorter than the agent's wait for all checks, at whose end only the engine can be the slow one.
 const CHECK_DEADLINE: Duration = Duration::from_millis(3_800);
@@ -99,9 +100,9 @@ async fn findings(
             "correct the option, and restart swarmnet",
         )
     });
-    setup
-        .iter()
-        .flat_map(|it| it.findings(&host))
+    lost_address::findings(&config.state_dir, &host)
+        .into_iter()
+        .chain(setup.iter().flat_map(|it| it.findings(&host)))
         .chain(writers.unwrap_or_default())
         .chain(closed)
         .chain(config.retired_options.iter().map(|option| option.finding(&host)))

@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ipnetwork::Ipv4Network;
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::{CallError, Code};
 
@@ -10,14 +11,18 @@ use swarmnet_model::{CallError, Code};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interface {
     pub(crate) name: String,
-    pub(crate) addrs: Vec<Ipv4Addr>,
+    pub(crate) addrs: Vec<Ipv4Network>,
     pub(crate) addrs6: Vec<Ipv6Addr>,
 }
 
 impl Interface {
+    pub(crate) fn has(&self, addr: Ipv4Addr) -> bool {
+        self.addrs.iter().any(|network| network.ip() == addr)
+    }
+
     fn of_version(&self, ipv4: bool) -> Vec<IpAddr> {
         match ipv4 {
-            true => self.addrs.iter().copied().map(IpAddr::V4).collect(),
+            true => self.addrs.iter().map(|network| IpAddr::V4(network.ip())).collect(),
             false => self.addrs6.iter().copied().map(IpAddr::V6).collect(),
         }
     }
@@ -210,6 +215,17 @@ fn refused(text: &str) -> CallError {
     CallError::api(Code::InvalidArgument, text)
 }
 
+/// Reads interfaces such as `eth0=10.0.0.1/24,10.0.0.2/24 wg0=10.8.0.2/32`.
+#[cfg(test)]
+pub(super) fn host(text: &str) -> Vec<Interface> {
+    let interface = |word: &str| {
+        let (name, addrs) = word.split_once('=').expect("a name with addresses");
+        let addrs = addrs.split(',').map(|addr| addr.parse().expect("an address")).collect();
+        Interface { name: name.to_owned(), addrs, addrs6: Vec::new() }
+    };
+    text.split_whitespace().map(interface).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -233,7 +249,7 @@ mod tests {
     fn ipv6_is_chosen_on_request_or_without_ipv4() {
         let addrs6 = vec!["fd20::100".parse().unwrap()];
         let only = Interface { name: "eth0".to_owned(), addrs: Vec::new(), addrs6 };
-        let both = Interface { addrs: vec![[10, 0, 2, 15].into()], ..only.clone() };
+        let both = Interface { addrs: vec!["10.0.2.15/24".parse().unwrap()], ..only.clone() };
         for (text, interface, expected) in [
             ("", &only, "[fd20::100]:2377"),
             ("eth0:99", &only, "[fd20::100]:99"),

@@ -1,14 +1,18 @@
 //! `node.json`: addresses and Raft id of this node, stored beside the certificate.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use swarmnet_model::{Clock, Timestamp};
 use swarmnet_proto::transport::OwnManager;
 
 use super::advertise::{Interface, NodeAddresses};
+use super::device_address::DeviceAddress;
 use super::interfaces::{self, source_towards};
+use crate::clock::SystemClock;
 use crate::files::{self, PRIVATE, StateError};
 
 /// Held from reading the file until writing it back.
@@ -32,16 +36,9 @@ pub(crate) struct NodeFile {
     /// Address for VXLAN packets to this node; `None`: the node's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) data_path: Option<IpAddr>,
-}
-
-/// Address with its device.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DeviceAddress {
-    pub(crate) addr: Ipv4Addr,
-    pub(crate) device: String,
-    /// Further addresses of the device, for example from keepalived, which move between hosts.
-    #[serde(default)]
-    pub(crate) beside: Vec<Ipv4Addr>,
+    /// Device with the address in `data_path`; `None` if no device had the address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) data_place: Option<DeviceAddress>,
 }
 
 /// True if the state directory is that of a node in a swarm.
@@ -59,8 +56,16 @@ impl NodeFile {
         let advertise = addresses.advertise.map(|(addr, port)| SocketAddr::new(addr, port));
         let listen = SocketAddr::new(addr, port);
         let data_path = addresses.data_path;
-        let mut file = Self { listen, advertise, managers, raft_id: None, place: None, data_path };
-        file.place = file.own_addr().and_then(|addr| place_of(addr, interfaces));
+        let mut file = Self {
+            listen,
+            advertise,
+            managers,
+            raft_id: None,
+            place: None,
+            data_path,
+            data_place: None,
+        };
+        file.observe(interfaces, SystemClock.now());
         file
     }
 
@@ -78,34 +83,51 @@ impl NodeFile {
         Ok((Self { raft_id: Some(raft_id), ..file }, advertise))
     }
 
-    /// Returns the file for a new address of the host, for example from DHCP. `None` if the old
-    /// address still exists, or if the device has no new address or several.
-    pub(crate) fn moved(&self, interfaces: &[Interface]) -> Option<Self> {
-        let old = self.place.as_ref()?;
-        if place_of(old.addr.into(), interfaces).is_some() {
-            return None;
+    /// Returns the addresses of this node that the host has or has had.
+    pub(crate) fn places(&self) -> impl Iterator<Item = &DeviceAddress> {
+        self.place.iter().chain(&self.data_place)
+    }
+
+    /// Returns the node's address if it is gone although other nodes rely on it. A worker without
+    /// an advertise address has whichever address the managers see.
+    pub(crate) fn lost_place(&self, interfaces: &[Interface]) -> Option<&DeviceAddress> {
+        let place = self.place.as_ref()?;
+        // A place without the other devices may name an address that the manager has long left.
+        let is_announced = self.raft_id.is_some() && place.knows_all_devices();
+        ((self.advertise.is_some() || is_announced) && place.is_gone(interfaces)).then_some(place)
+    }
+
+    /// Returns the file for new addresses of the host; `None` if no address has a successor.
+    fn moved(&self, interfaces: &[Interface], now: Timestamp) -> Option<Self> {
+        let mut moved = self.clone();
+        for place in self.places() {
+            if let Some(new) = place.successor(interfaces, now) {
+                moved.replace(place.addr, new, interfaces);
+            }
         }
-        let device = interfaces.iter().find(|interface| interface.name == old.device)?;
-        let new: Vec<_> = device.addrs.iter().filter(|addr| !old.beside.contains(addr)).collect();
-        let [new] = new.as_slice() else { return None };
-        let new = IpAddr::V4(**new);
-        let renamed = |addr: SocketAddr| match addr.ip() == old.addr {
-            true => SocketAddr::new(new, addr.port()),
-            false => addr,
-        };
-        let managers = self.managers.iter().map(|manager| match manager.parse() {
-            Ok(addr) => renamed(addr).to_string(),
+        // If two addresses are gone, the first new one may be meant for either.
+        let count = |file: &Self| BTreeSet::from_iter(file.places().map(|place| place.addr)).len();
+        (moved != *self && count(&moved) == count(self)).then_some(moved)
+    }
+
+    /// Replaces an address wherever the file has it.
+    pub(crate) fn replace(&mut self, old: Ipv4Addr, new: Ipv4Addr, interfaces: &[Interface]) {
+        let renamed = |addr: IpAddr| if addr == old { IpAddr::V4(new) } else { addr };
+        let with_port = |addr: SocketAddr| SocketAddr::new(renamed(addr.ip()), addr.port());
+        self.listen = with_port(self.listen);
+        self.advertise = self.advertise.map(with_port);
+        self.data_path = self.data_path.map(renamed);
+        for manager in &mut self.managers {
             // A host name resolves to the new address by itself.
-            Err(_) => manager.clone(),
-        });
-        Some(Self {
-            listen: renamed(self.listen),
-            advertise: self.advertise.map(renamed),
-            managers: managers.collect(),
-            raft_id: self.raft_id,
-            place: place_of(new, interfaces),
-            data_path: self.data_path.map(|addr| if addr == old.addr { new } else { addr }),
-        })
+            if let Ok(addr) = manager.parse() {
+                *manager = with_port(addr).to_string();
+            }
+        }
+        for place in [&mut self.place, &mut self.data_place] {
+            if let Some(earlier) = place.take_if(|place| place.addr == old) {
+                *place = earlier.moved_to(new, interfaces);
+            }
+        }
     }
 
     /// Returns this node's address: the chosen address, else the local address of the route to a
@@ -117,8 +139,12 @@ impl NodeFile {
 
     /// Returns the address at which other managers reach a manager on this node.
     pub(crate) fn own_control_addr(&self) -> Option<SocketAddr> {
-        let seen = || Some(SocketAddr::new(self.own_addr()?, self.listen.port()));
-        self.advertise.or_else(seen)
+        self.advertise.or_else(|| {
+            // While the address is late at boot, the route to the managers may use another device.
+            let lost = self.lost_place(&interfaces::list().unwrap_or_default());
+            let addr = lost.map(|place| IpAddr::V4(place.addr)).or_else(|| self.own_addr())?;
+            Some(SocketAddr::new(addr, self.listen.port()))
+        })
     }
 
     /// Returns the manager on this node if no device of the host has the advertise address (elastic
@@ -147,19 +173,29 @@ impl NodeFile {
 
     /// Calls [`Self::moved`] with the host's current addresses.
     pub(crate) fn moved_here(&self) -> Option<Self> {
-        self.moved(&interfaces::list().ok()?)
+        self.moved(&interfaces::list().ok()?, SystemClock.now())
     }
 
-    /// Stores the device with this node's address, and the device's further addresses.
+    /// Records the devices with this node's addresses, and the host's further addresses.
+    fn observe(&mut self, interfaces: &[Interface], now: Timestamp) {
+        let find = |addr: Option<IpAddr>| DeviceAddress::find(addr?, interfaces);
+        self.place = self.place.take().or_else(|| find(self.own_addr()));
+        self.data_place = self.data_place.take().or_else(|| find(self.data_path));
+        for place in self.place.iter_mut().chain(&mut self.data_place) {
+            place.observe(interfaces, now);
+        }
+    }
+
+    /// Calls [`Self::observe`] with the host's current addresses, and stores a change.
     pub(crate) fn refresh_addresses(&mut self, state_dir: &Path) {
-        // A stored file may name no device.
-        let addr = self.place.as_ref().map(|place| place.addr.into()).or_else(|| self.own_addr());
-        let (Some(addr), Ok(interfaces)) = (addr, interfaces::list()) else { return };
-        let now = place_of(addr, &interfaces);
-        if now.is_none() || now == self.place {
+        let Ok(interfaces) = interfaces::list() else { return };
+        let now = SystemClock.now();
+        let mut observed = self.clone();
+        observed.observe(&interfaces, now);
+        if observed == *self {
             return;
         }
-        if let Err(error) = self.change(state_dir, |file| file.place.clone_from(&now)) {
+        if let Err(error) = self.change(state_dir, |file| file.observe(&interfaces, now)) {
             tracing::warn!(
                 %error,
                 "cannot store this host's additional addresses; a later change of its address may \
@@ -218,58 +254,74 @@ impl NodeFile {
     }
 }
 
-/// Returns the device of an address. IPv6 addresses are not followed: a device has many.
-fn place_of(addr: IpAddr, interfaces: &[Interface]) -> Option<DeviceAddress> {
-    let IpAddr::V4(addr) = addr else { return None };
-    let device = interfaces.iter().find(|interface| interface.addrs.contains(&addr))?;
-    let beside = device.addrs.iter().copied().filter(|other| *other != addr).collect();
-    Some(DeviceAddress { addr, device: device.name.clone(), beside })
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::advertise::host;
     use super::*;
 
-    fn interface(name: &str, addrs: &[[u8; 4]]) -> Interface {
-        Interface {
-            name: name.to_owned(),
-            addrs: addrs.iter().copied().map(Ipv4Addr::from).collect(),
-            addrs6: Vec::new(),
-        }
+    const NOW: Timestamp = Timestamp(1);
+
+    /// Returns the file of a manager at 10.20.20.100.
+    fn file_on(interfaces: &str, data_path: [u8; 4]) -> NodeFile {
+        let addresses = NodeAddresses {
+            listen: (Ipv4Addr::UNSPECIFIED.into(), 2377),
+            advertise: Some(([10, 20, 20, 100].into(), 2377)),
+            data_path: Some(data_path.into()),
+        };
+        let managers = vec!["10.20.20.100:2377".to_owned(), "10.20.20.110:2377".to_owned()];
+        NodeFile::new(&addresses, managers, &host(interfaces))
     }
 
     #[test]
     fn a_node_follows_the_address_of_its_device() {
-        let (old, new) = ([10, 20, 20, 100], [10, 20, 20, 101]);
-        let addresses = NodeAddresses {
-            listen: (Ipv4Addr::UNSPECIFIED.into(), 2377),
-            advertise: Some((old.into(), 2377)),
-            data_path: Some(old.into()),
-        };
-        let other = interface("eth0", &[[10, 0, 2, 15]]);
-        let before = [other.clone(), interface("eth1", &[old])];
-        let managers = vec!["10.20.20.100:2377".to_owned(), "10.20.20.110:2377".to_owned()];
-        let file = NodeFile::new(&addresses, managers, &before);
-        assert_eq!(file.moved(&before), None);
-        assert_eq!(
-            file.moved(std::slice::from_ref(&other)),
-            None,
-            "the new address may come later"
-        );
-        let several = [other.clone(), interface("eth1", &[new, [192, 0, 2, 1]])];
-        assert_eq!(file.moved(&several), None, "which one is not for us to guess");
-        let shared = [192, 0, 2, 1];
-        let beside = [other.clone(), interface("eth1", &[old, shared])];
-        let file = NodeFile::new(&addresses, file.managers, &beside);
-        let left = [other.clone(), interface("eth1", &[shared])];
-        assert_eq!(file.moved(&left), None, "the shared address was there before");
-        assert!(file.moved(&[other.clone(), interface("eth1", &[shared, new])]).is_some());
-        let after = [other, interface("eth1", &[new])];
-        let moved = file.moved(&after).unwrap();
+        let before = "eth0=10.0.2.15/24 eth1=10.20.20.100/24";
+        let file = file_on(before, [10, 20, 20, 100]);
+        assert_eq!(file.moved(&host(before), NOW), None);
+        assert_eq!(file.moved(&host("eth0=10.0.2.15/24"), NOW), None, "the address may come later");
+        let after = host("eth0=10.0.2.15/24 eth1=10.20.20.101/24");
+        let moved = file.moved(&after, NOW).unwrap();
         assert_eq!(moved.own_control_addr(), Some("10.20.20.101:2377".parse().unwrap()));
         assert_eq!(moved.managers, ["10.20.20.101:2377", "10.20.20.110:2377"]);
-        assert_eq!(moved.data_path, Some(new.into()));
-        assert_eq!(moved.moved(&after), None);
+        assert_eq!(moved.data_path, Some([10, 20, 20, 101].into()));
+        assert_eq!(moved.moved(&after, NOW), None);
+    }
+
+    #[test]
+    fn the_data_path_address_is_followed_by_itself() {
+        let before = "eth0=10.20.20.100/24 eth1=10.77.0.1/24";
+        let mut file = file_on(before, [10, 77, 0, 1]);
+        file.observe(&host(&format!("{before},10.77.0.2/24")), NOW);
+        for device in ["eth1", "br9"] {
+            let after = host(&format!("eth0=10.20.20.100/24 {device}=10.77.0.2/24"));
+            let moved = file.moved(&after, NOW).unwrap();
+            assert_eq!(moved.advertise, file.advertise);
+            assert_eq!(moved.data_path, Some([10, 77, 0, 2].into()));
+        }
+    }
+
+    #[test]
+    fn one_new_address_does_not_replace_two() {
+        let file = file_on("eth0=10.20.20.100/24,10.77.0.1/24", [10, 77, 0, 1]);
+        assert_eq!(file.moved(&host("eth0=10.77.0.2/24"), NOW), None);
+    }
+
+    #[test]
+    fn a_node_behind_nat_keeps_its_addresses() {
+        let file = file_on("eth0=192.168.1.5/24", [203, 0, 113, 7]);
+        assert_eq!(file.moved(&host("eth0=192.168.1.6/24"), NOW), None);
+    }
+
+    #[test]
+    fn a_manager_without_an_advertise_address_keeps_a_late_address() {
+        let late = Ipv4Addr::new(192, 0, 2, 77);
+        let file = NodeFile {
+            advertise: None,
+            managers: vec!["127.0.0.1:2377".to_owned()],
+            raft_id: Some(2),
+            place: DeviceAddress::find(late.into(), &host("eth0=192.0.2.77/24")),
+            ..file_on("", [203, 0, 113, 7])
+        };
+        assert_eq!(file.own_control_addr(), Some((late, 2377).into()));
     }
 
     #[test]
@@ -279,7 +331,7 @@ mod tests {
             "place": {"addr": "10.0.0.1", "device": "eth0"}}"#;
         files::write(&NodeFile::path(dir.path()), PRIVATE, text).unwrap();
         let place = NodeFile::load(dir.path()).unwrap().unwrap().place.unwrap();
-        assert_eq!((place.device.as_str(), place.beside.len()), ("eth0", 0));
+        assert_eq!((place.device.as_str(), place.knows_all_devices()), ("eth0", false));
     }
 
     #[test]

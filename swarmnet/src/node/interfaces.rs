@@ -4,6 +4,7 @@ use std::io;
 use std::net::{IpAddr, UdpSocket};
 use std::time::Duration;
 
+use ipnetwork::Ipv4Network;
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 use swarmnet_agent::netlink::monitor::{ChangeSignal, Subject};
@@ -59,6 +60,8 @@ pub(crate) fn list() -> io::Result<Vec<Interface>> {
             && !entry.flags.contains(InterfaceFlags::IFF_LOOPBACK);
         let Some(address) = entry.address.filter(|_| usable) else { continue };
         let addr = address.as_sockaddr_in().map(|it| it.ip()).filter(|it| !it.is_link_local());
+        let mask = entry.netmask.and_then(|mask| Some(mask.as_sockaddr_in()?.ip()));
+        let addr = addr.zip(mask).and_then(|(ip, mask)| Ipv4Network::with_netmask(ip, mask).ok());
         let addr6 =
             address.as_sockaddr_in6().map(|it| it.ip()).filter(|it| !it.is_unicast_link_local());
         let name = entry.interface_name;

@@ -367,7 +367,14 @@ async fn place_in_raft(
             Some(Ok(_)) | None => return Ok(known),
         },
     };
-    file.change(state_dir, |file| file.raft_id = Some(given))?;
+    file.change(state_dir, |file| {
+        file.raft_id = Some(given);
+        // As a worker, the node may have gone on with another address than the stored one.
+        if file.advertise.is_none() {
+            file.place = None;
+        }
+    })?;
+    file.refresh_addresses(state_dir);
     Ok(given)
 }
 

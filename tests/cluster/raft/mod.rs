@@ -1,5 +1,6 @@
 //! Cases about managers and nodes: membership, elections, certificates, restarts and upgrades.
 
+pub(crate) mod addresses;
 pub(crate) mod faults;
 pub(crate) mod form;
 pub(crate) mod nodes;
@@ -34,6 +35,7 @@ pub(crate) const CASES: &[Case] = &[
     full("nodes_that_manage_may_be_lost", Shared(nodes::that_manage_may_be_lost)),
     full("nodes_find_the_manager_of_a_backup", Shared(nodes::find_the_manager_of_a_backup)),
     full("nodes_may_all_get_other_addresses", Shared(nodes::may_all_get_other_addresses)),
+    full("nodes_follow_an_address_that_is_not_replaced_directly", Destructive(addresses::are_followed_or_reported)),
     full("nodes_trust_a_new_authority", Destructive(trust::in_a_new_authority)),
     full("nodes_need_their_key_when_locked", Shared(trust::in_a_manager_that_is_unlocked)),
     full("statements_of_a_new_swarm", Shared(statements::new_swarm::shows_its_settings)),
