@@ -1,9 +1,10 @@
-# Encrypted networks on three machines whose kernel has WireGuard; a part of test.sh.
+# Encrypted networks, and a swarm at public addresses, on three machines whose kernel has WireGuard; a part of test.sh.
 # tcpdump records all packets between the machines. Every request has a known text in its address.
 
 SECRET=canary-of-the-encrypted-network
 PUBLIC=canary-of-the-clear-network
 WIRE=$DISKS/wire.pcap
+ETH1_SETTINGS=/etc/systemd/network/eth1.network.d
 STACK='
 version: "3.8"
 services:
@@ -41,11 +42,12 @@ is_served() {
 }
 
 record_wire() {
+    rm -f "$WIRE" "$WIRE.log"
     # The visitors come from 10.20.20.1; their way to a server is not encrypted.
     ip netns exec $LAN tcpdump --interface lan --packet-buffered --immediate-mode --buffer-size 262144 -Z root -w "$WIRE" not host 10.20.20.1 2>"$WIRE.log" &
     recorder=$!
     echo $recorder >"$CGROUP/master/cgroup.procs" # ends with the machines
-    wait_for "tcpdump listens" grep --quiet listening "$WIRE.log"
+    wait_for "tcpdump listens" grep --quiet --no-messages listening "$WIRE.log"
 }
 
 end_recording() {
@@ -93,9 +95,13 @@ kill_daemon_often() {
     on master docker swarm update --dispatcher-heartbeat 5s
 }
 
+close_port_of_node01() {
+    on node01 nft 'add table ip block; add chain ip block in { type filter hook input priority 0; }; add rule ip block in udp dport 7946 drop'
+}
+
 block_encryption_port() {
     printf '\n== a firewall on node01 blocks 7946/udp\n'
-    on node01 nft 'add table ip block; add chain ip block in { type filter hook input priority 0; }; add rule ip block in udp dport 7946 drop'
+    close_port_of_node01
     wait_for "the status names the port" says "let 7946/udp pass" master swarmnet status
     on node01 nft flush ruleset
     wait_for "the stack answers" is_served
@@ -135,7 +141,96 @@ publish_on_node02() { # text
     on master docker service rm plain
 }
 
-test_encryption() {
+public_address() { echo "203.0.113.${ADDRESS[$1]##*.}"; } # host
+
+add_public_address() { # host: also for its next boot
+    on "$1" ip address add "$(public_address "$1")/24" dev eth1
+    on "$1" mkdir $ETH1_SETTINGS
+    printf '[Network]\nAddress=%s/24\n' "$(public_address "$1")" | on "$1" tee $ETH1_SETTINGS/public.conf >/dev/null
+}
+
+remove_public_address() { # host
+    on "$1" rm -r $ETH1_SETTINGS
+    on "$1" ip address del "$(public_address "$1")/24" dev eth1
+}
+
+leave_swarm() { local host; for host in node01 node02 master; do on "$host" docker swarm leave --force; done; }
+
+begin_swarm() { # address of master; node02 joins, and `join` is the command for node01
+    join=$(on master docker swarm init --advertise-addr "$1" | grep --only-matching 'docker swarm join --token.*')
+    user node02 "$join"
+}
+
+check_public_wire() {
+    ! is_on_wire $SECRET || fail "the text of a container or of a visitor is on the wire"
+    # Only the calls of a manager to lost nodes are clear text: frames of kind 4 in network 3.
+    local vxlan='udp dst port 4789 and not (udp[12:4] = 768 and udp[30] = 4)'
+    [ -z "$(tcpdump -r "$WIRE" -c 1 -n "$vxlan" 2>/dev/null)" ] || fail "VXLAN is on the wire"
+    [ -n "$(tcpdump -r "$WIRE" -c 1 -n 'udp port 7946' 2>/dev/null)" ] || fail "no WireGuard is on the wire"
+}
+
+join_with_closed_port() {
+    printf '\n== node01 is refused while it blocks 7946/udp\n'
+    local refusal
+    close_port_of_node01
+    ! refusal=$(user node01 "$join 2>&1") || fail "node01 has joined"
+    echo "$refusal"
+    [[ $refusal = *7946/udp*"network.encryption never"* ]] || fail "the refusal lacks the port or the setting"
+    [ "$(on master docker node ls --quiet | wc -l)" = 2 ] || fail "the refused node is listed"
+    on node01 nft delete table ip block
+}
+
+join_with_open_port() {
+    printf '\n== node01 joins\n'
+    user node01 "$join"
+    wait_for "the stack answers" is_served
+    wait_for "the connectivity test passes" on master swarmnet connectivity test
+    ! says "not encrypted" master swarmnet status || fail "the status warns of clear text"
+}
+
+stop_daemon() {
+    printf '\n== the daemon of node02 is stopped\n'
+    on master docker swarm update --dispatcher-heartbeat 5m
+    on node02 systemctl stop swarmnet.service swarmnet.socket swarmnet-plugin.socket
+    wait_for "the stack answers" is_served
+    on node02 systemctl start swarmnet
+    wait_for "the connectivity test passes" on master swarmnet connectivity test
+}
+
+# Replaces the swarm with one whose nodes have public addresses, and none of whose networks is encrypted.
+test_public_addresses() {
+    printf '\n== a swarm at public addresses\n'
+    local host step visitor
+    leave_swarm
+    for host in "${HOSTS[@]}"; do add_public_address "$host"; done
+    record_wire
+    begin_swarm "$(public_address master)"
+    on master docker stack deploy --resolve-image never --compose-file - safe <<<"${STACK%%driver_opts:*}"
+    wait_for "the port answers on another server" asks master 8090 $SECRET
+    # This visitor meets node01 in the first moments after its join and its boot.
+    while sleep 1; do asks node01 8090 $SECRET || true; done &
+    visitor=$!
+    echo $visitor >"$CGROUP/master/cgroup.procs" # ends with the machines
+    for step in join_with_closed_port join_with_open_port reboot_with_new_key stop_daemon; do
+        $step
+        check_public_wire
+    done
+    kill $visitor
+    wait $visitor || true
+    end_recording
+}
+
+return_to_private_addresses() {
+    printf '\n== a swarm at private addresses again\n'
+    local host
+    leave_swarm
+    for host in "${HOSTS[@]}"; do remove_public_address "$host"; done
+    begin_swarm "${ADDRESS[master]}"
+    user node01 "$join"
+    wait_for "three nodes are ready" three_ready
+}
+
+test_encrypted_networks() {
     local host step
     record_wire
     for host in "${HOSTS[@]}"; do has_no_tunnel "$host" || fail "$host has a tunnel that no network needs"; done
@@ -156,4 +251,11 @@ test_encryption() {
     publish_on_node02 $PUBLIC
     wait_for "the text is on the wire" is_on_wire $PUBLIC
     end_recording
+}
+
+test_encryption() {
+    [ "$PART" = public ] || test_encrypted_networks
+    test_public_addresses
+    [[ $PART != @(encryption|public) ]] || exit 0
+    return_to_private_addresses
 }

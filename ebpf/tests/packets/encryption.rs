@@ -1,4 +1,4 @@
-//! Encrypted networks: their frames leave and arrive only through the encrypted tunnel.
+//! Encrypted networks and encrypted nodes: their frames leave and arrive only through the encrypted tunnel.
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
@@ -136,6 +136,111 @@ fn a_fragment_before_its_first_needs_the_encrypted_tunnel_too() {
         "
         net 1 1: udp 10.20.20.60:1 > 172.31.0.4:80 frag=later => drop ENCRYPT_REQUIRED
         encrypted 1 1: udp 10.20.20.60:1 > 172.31.0.4:80 frag=later => peer bg: later 10.20.20.60 > 172.31.0.4
+        ",
+    );
+}
+
+/// Returns a world without encrypted networks, whose VIP and published port lead to node 1.
+fn with_backends_on_node_1() -> World {
+    let world = World::new();
+    world.vip_to(&[42]);
+    world.mesh_to(&[52]);
+    world
+}
+
+/// Opens the encrypted tunnel, and sets the encryption of all traffic with node 1.
+fn encrypt_node_1(world: &World, encryption: u16) {
+    set_device(world, WX);
+    let node = Node { addr: ip("10.20.20.110"), mtu: ENCRYPTED_MTU, ..Node::default() };
+    world.maps.set::<Nodes>(&FAR, &node).unwrap();
+    world.maps.set::<Nodes>(&1, &Node { encryption, ..node }).unwrap();
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn all_frames_for_an_encrypted_node_take_the_encrypted_tunnel() {
+    for encryption in [ENCRYPTION_STARTED, ENCRYPTION_REQUIRED] {
+        let world = with_backends_on_node_1();
+        encrypt_node_1(&world, encryption);
+        world.check(
+            "
+            t: udp 10.0.1.3:1 > 10.0.1.5:2 => encrypted node 1 vni 4096: udp 10.0.1.3:1 > 10.0.1.5:2
+            t: udp 10.0.1.3:7 > 10.0.1.2:2 => encrypted node 1 vni 4096: udp 10.0.1.3:7 > 10.0.1.5:2
+            t: udp 10.0.1.3:1 > 10.0.1.5:2 len=1422 => encrypted node 1 vni 4096 [OUTER_FRAG]: udp 10.0.1.3:1 > 10.0.1.5:2
+            up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => encrypted node 1 vni 1: tcp 10.20.20.50:4000 > 172.31.0.8:80 S ttl=63
+            t2: udp 10.0.1.3:1 > 10.0.1.4:2 => node 2 vni 4097: udp 10.0.1.3:1 > 10.0.1.4:2
+            ",
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn without_the_encrypted_tunnel_nothing_leaves_for_an_encrypted_node() {
+    let removals: [fn(&World); 2] = [
+        |world| set_device(world, 0),
+        |world| world.maps.set::<Nodes>(&FAR, &Node::default()).unwrap(),
+    ];
+    for (remove, reason) in removals.into_iter().zip(["ENCRYPT_REQUIRED", "NO_ENDPOINT"]) {
+        for encryption in [ENCRYPTION_STARTED, ENCRYPTION_REQUIRED] {
+            let world = with_backends_on_node_1();
+            encrypt_node_1(&world, encryption);
+            remove(&world);
+            world.check(&format!(
+                "
+                t: udp 10.0.1.3:1 > 10.0.1.5:2 => drop {reason}
+                t: udp 10.0.1.3:7 > 10.0.1.2:2 => drop {reason}
+                up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => drop {reason}
+                t2: udp 10.0.1.3:1 > 10.0.1.4:2 => node 2 vni 4097: udp 10.0.1.3:1 > 10.0.1.4:2
+                "
+            ));
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_node_that_has_started_to_encrypt_accepts_clear_text_and_answers_encrypted() {
+    let world = with_backends_on_node_1();
+    world.check(
+        "
+        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => node 1 vni 1: tcp 10.20.20.50:4000 > 172.31.0.8:80 S ttl=63
+        net 1 1: tcp 10.20.20.60:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.60:4000 > 172.31.0.4:80 S
+        ",
+    );
+    encrypt_node_1(&world, ENCRYPTION_STARTED);
+    world.check(
+        "
+        # Both flows of the mesh have begun in clear text.
+        net 1 2: tcp 172.31.0.8:80 > 10.20.20.50:4000 SA => out up: tcp 10.20.20.100:30000 > 10.20.20.50:4000 SA ttl=63
+        bg: tcp 172.31.0.4:80 > 10.20.20.60:4000 SA => encrypted node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.60:4000 SA
+        net 1 4096: udp 10.0.1.5:2 > 10.0.1.3:1 => peer t: udp 10.0.1.5:2 > 10.0.1.3:1
+        vxlan 1 4096: udp 10.0.1.5:2 > 10.0.1.3:1 => peer t: udp 10.0.1.5:2 > 10.0.1.3:1
+        net 1 4096: tcp 10.0.1.5:1 > 10.0.1.9:2 A len=0 => encrypted node 1 vni 4096 [ENDPOINT_GONE]: tcp 10.0.1.9:2 > 10.0.1.5:1 R
+        ",
+    );
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn clear_text_of_a_node_that_must_encrypt_reaches_no_task() {
+    let world = with_backends_on_node_1();
+    encrypt_node_1(&world, ENCRYPTION_REQUIRED);
+    world.step("up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S");
+    for frame in [
+        "1 4096: udp 10.0.1.5:2 > 10.0.1.3:1",
+        "1 4096: udp 10.0.1.5:2 > 10.0.1.255:1",
+        "1 1: tcp 10.20.20.60:4000 > 172.31.0.4:80 S",
+        "1 2: tcp 172.31.0.8:80 > 10.20.20.50:4000 SA",
+        "1 3: udp 10.0.1.5:2 > 10.0.1.3:1",
+    ] {
+        // The uplink leaves the outer packet to the VXLAN device, whose program drops the frame.
+        world.check(&format!("vxlan {frame} => pass\nnet {frame} => drop ENCRYPT_REQUIRED"));
+    }
+    world.check(
+        "
+        net 2 4097: udp 10.0.1.4:2 > 10.0.1.3:1 => peer t2: udp 10.0.1.4:2 > 10.0.1.3:1
+        vxlan 2 4097: udp 10.0.1.4:2 > 10.0.1.3:1 => peer t2: udp 10.0.1.4:2 > 10.0.1.3:1
         ",
     );
 }

@@ -3,13 +3,16 @@
 use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
+use swarmnet_model::feature::Level;
+use swarmnet_model::labels::ENCRYPTION;
+use swarmnet_model::network::node_encryption::{PairEncryption, Switch};
 use swarmnet_model::task::NetworkAttachmentSpec;
 use swarmnet_model::testing::edit_task;
-use swarmnet_model::view::backends;
+use swarmnet_model::view::{backends, peer};
 use swarmnet_model::{
-    Attachment, DesiredState, NetworkSpec, Node, NodeDescription, NodeId, NodeSpec, NodeState,
-    NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId, Subnet, TaskId,
-    TaskReason, TaskStatus, Timestamp, Version, Vip, Vni, testing,
+    Attachment, Cluster, DesiredState, NetworkSpec, Node, NodeDescription, NodeId, NodeSpec,
+    NodeState, NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId,
+    Subnet, TaskId, TaskReason, TaskStatus, Timestamp, Version, Vip, Vni, testing,
 };
 
 use super::*;
@@ -50,6 +53,15 @@ impl World {
             extensions: Default::default(),
         };
         self.0.nodes.insert(id, Arc::new(node));
+    }
+
+    fn description(&mut self, id: &str) -> &mut NodeDescription {
+        let node = Arc::make_mut(self.0.nodes.get_mut(&NodeId::from_text(id)).unwrap());
+        node.description.as_mut().unwrap()
+    }
+
+    fn cluster(&mut self) -> &mut Cluster {
+        Arc::make_mut(self.0.cluster.get_or_insert_with(|| Arc::new(crate::world::cluster())))
     }
 
     fn network(&mut self, id: &str, vni: u32) {
@@ -529,4 +541,47 @@ fn an_entry_node_learns_which_backends_are_encrypted() {
     assert_eq!(gateways(&world), [(true, false), (false, true)]);
     world.encrypted_network("ingress", true);
     assert_eq!(gateways(&world), [(false, true); 2]);
+}
+
+#[test]
+fn views_follow_the_switch_of_an_upgraded_swarm_to_encryption() {
+    use PairEncryption::{NotNeeded, Pending, Required, Started};
+    let mut world = World::new();
+    let mut views = NodeViews::default();
+    let [n1, n2] = ["n1", "n2"].map(NodeId::from_text);
+    let mut both_directions = |world: &World| {
+        views.follow(&Arc::new(world.0.clone()));
+        let view = views.of(&n1).shared;
+        let [first, second] = [&n1, &n2].map(|node| peer(&view, node).unwrap());
+        [(first, second), (second, first)]
+            .map(|(from, to)| PairEncryption::between(&view, from, to))
+    };
+    world.description("n1").data_path_addr = Some([203, 0, 113, 1].into());
+    world.cluster().switching_nodes = None;
+    assert_eq!(both_directions(&world), [NotNeeded; 2], "before the leader has listed the nodes");
+    world.cluster().switching_nodes = Some([n1.clone(), n2.clone()].into());
+    assert_eq!(both_directions(&world), [Pending; 2]);
+    world.description("n1").encrypted_peers = [n2.clone()].into();
+    assert_eq!(both_directions(&world), [Started, Pending]);
+    world.description("n2").encrypted_peers = [n1.clone()].into();
+    assert_eq!(both_directions(&world), [Required; 2]);
+    world.description("n2").encrypted_peers.clear();
+    assert_eq!(both_directions(&world), [Started, Pending]);
+    world.cluster().switching_nodes = Some([n1.clone()].into());
+    assert_eq!(both_directions(&world), [Required; 2], "only listed nodes may use clear text");
+    world.cluster().spec.labels.extend([(ENCRYPTION.name.to_owned(), "never".to_owned())]);
+    assert_eq!(both_directions(&world), [NotNeeded; 2]);
+}
+
+#[test]
+fn nodes_learn_which_switching_node_runs_the_previous_release() {
+    let mut world = World::new();
+    let nodes = ["n1", "n2"].map(NodeId::from_text);
+    world.cluster().switching_nodes = Some(nodes.clone().into());
+    world.description("n1").level = Some(Level::current());
+    world.description("n2").level = Some(Level::MINIMUM);
+    let view = world.views().of(&nodes[0]).shared;
+    let switches = nodes.map(|node| peer(&view, &node).unwrap().switch.clone());
+    let switch = |is_supported| Some(Switch { is_supported, ..Switch::default() });
+    assert_eq!(switches, [switch(true), switch(false)]);
 }

@@ -121,6 +121,27 @@ fn records_about_volumes_are_an_extension_of_the_swarm() {
 }
 
 #[test]
+fn switching_nodes_are_an_extension_of_the_swarm() {
+    let mut cluster = cluster();
+    cluster.spec.labels.clear();
+    cluster.switching_nodes = None;
+    assert_eq!(stored(&cluster).get("extensions"), None, "the form of an upgraded swarm");
+    // An empty list must not be read as none, which would allow clear text between all nodes.
+    for (nodes, text) in [(&[][..], "[]"), (&["n1", "n2"][..], r#"["n1","n2"]"#)] {
+        cluster.switching_nodes = Some(nodes.iter().copied().map(NodeId::from_text).collect());
+        assert_eq!(extensions(&cluster, in_labels), json!({"switching-nodes": text}));
+    }
+}
+
+#[test]
+fn encrypted_peers_are_an_extension_of_a_description() {
+    let mut description = description();
+    description.plugins.clear();
+    description.encrypted_peers = ["n1", "n2"].map(NodeId::from_text).into();
+    assert_eq!(extensions(&description, in_plugins), json!({"encrypted-peers": r#"["n1","n2"]"#}));
+}
+
+#[test]
 fn a_label_of_the_user_with_this_name_is_no_record() {
     let mut task = task();
     task.service_labels = labels(&[("swarmnet.slot", "first")]);

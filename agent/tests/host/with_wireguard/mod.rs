@@ -1,6 +1,7 @@
-//! Encrypted networks, judged by the packets between two servers. These tests need a kernel with
+//! Encrypted networks and encrypted nodes, judged by the packets between two servers. These tests need a kernel with
 //! WireGuard: `tests/kernels/test.sh` runs them on Debian's kernels.
 
+mod public_addresses;
 mod server;
 mod swarm;
 mod traffic;
@@ -13,9 +14,10 @@ use swarmnet_agent::wiring::Wiring as _;
 use swarmnet_ebpf::abi::VMAC;
 use swarmnet_ebpf::netns;
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::network::node_encryption::EncryptionMode;
 
-use server::Container;
-use swarm::{A, B, DATA_PATH_PORT, SECRET_VNI, Swarm, wait_for};
+use server::{Container, Server};
+use swarm::{A, B, DATA_PATH_PORT, SECRET_VNI, SecretNetwork, Swarm, wait_for};
 use traffic::{BROADCAST, PUBLISHED, VIP, WEB, arrives, connect, exchange, is_echoed};
 use wire::{PUBLIC, SECRET};
 
@@ -30,6 +32,10 @@ const DAMAGES: [&str; 7] = [
     "ip rule flush; sleep 1; ip rule add priority 32766 table main",
 ];
 
+/// Text of the datagram in [`forged_frame`], and its port in the container `client`.
+const FORGED: &[u8] = b"forged";
+const FORGED_PORT: u16 = 81;
+
 type Step = fn(&mut Scene);
 
 struct Scene {
@@ -43,14 +49,10 @@ struct Scene {
 #[test]
 #[ignore = "needs root and WireGuard; run by make test-matrix"]
 fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
-    let mut swarm = Swarm::start();
+    let mut swarm = Swarm::start([10, 20, 20], EncryptionMode::Auto);
     assert_no_tunnel(&swarm);
     a_taken_port_is_reported(&mut swarm);
-    let [client, web] = ["client", "web"].map(|name| swarm.start_container(name).unwrap());
-    let mut scene = Scene { client6: swarm.add_client6(), swarm, client, web };
-    traffic::serve(&scene.web);
-    traffic::chatter(&scene.client, &[WEB, VIP, BROADCAST]);
-    traffic::chatter(&scene.client6, &[PUBLISHED]);
+    let mut scene = Scene::start(swarm);
     let steps: [(&str, Step); 10] = [
         ("traffic", all_kinds_of_traffic_are_encrypted),
         ("clear network", the_wire_shows_a_clear_network),
@@ -72,6 +74,16 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
 }
 
 impl Scene {
+    /// Starts the containers of the network `secret`, a client of the published port, and their traffic.
+    fn start(swarm: Swarm) -> Self {
+        let [client, web] = ["client", "web"].map(|name| swarm.start_container(name).unwrap());
+        let client6 = swarm.add_client6();
+        traffic::serve(&web);
+        traffic::chatter(&client, &[WEB, VIP, BROADCAST]);
+        traffic::chatter(&client6, &[PUBLISHED]);
+        Self { swarm, client, web, client6 }
+    }
+
     fn wait_for_answers(&mut self) {
         let ways = [(&self.client, WEB), (&self.client, VIP), (&self.client6, PUBLISHED)];
         for (from, to) in ways {
@@ -91,7 +103,7 @@ fn assert_no_tunnel(swarm: &Swarm) {
 /// Another program has 7946/udp when the first encrypted network comes.
 fn a_taken_port_is_reported(swarm: &mut Swarm) {
     let rival = netns::inside(&swarm.servers[A].namespace, || UdpSocket::bind("0.0.0.0:7946"));
-    swarm.encrypts = true;
+    swarm.secret = SecretNetwork::Encrypted;
     swarm.tell();
     assert!(swarm.keys()[B].is_some(), "the key is there as soon as the view is applied");
     let reason = "another program has port 7946/udp: set encryption-port to a free port".to_owned();
@@ -176,31 +188,37 @@ fn a_server_gets_a_new_address(scene: &mut Scene) {
     scene.wait_for_answers();
 }
 
-/// An ordinary UDP socket on server `b` sends VXLAN frames in the name of its container.
-fn forged_frames_do_not_arrive(scene: &mut Scene) {
-    const TEXT: &[u8] = b"forged";
+/// Returns the payload of a VXLAN datagram in the name of the container `web`.
+fn forged_frame() -> Vec<u8> {
     let ip = [0x45, 0, 0, 34, 0, 0, 0, 0, 64, 17, 0x64, 0xc1, 10, 0, 1, 6, 10, 0, 1, 5];
     let udp = [0, 80, 0, 81, 0, 14, 0, 0];
-    let frame = encapsulated(SECRET_VNI, VMAC, 0x0800, &[&ip[..], &udp, TEXT].concat());
+    encapsulated(SECRET_VNI, VMAC, 0x0800, &[&ip[..], &udp, FORGED].concat())
+}
+
+/// Returns the number of frames that a server has dropped for lack of encryption.
+fn refused_frames(server: &Server) -> u64 {
+    let drops = server.plane.metrics().drops;
+    drops.iter().find(|(name, _)| *name == "ENCRYPT_REQUIRED").map_or(0, |(_, count)| *count)
+}
+
+/// An ordinary UDP socket on server `b` sends VXLAN frames in the name of its container.
+fn forged_frames_do_not_arrive(scene: &mut Scene) {
+    let frame = forged_frame();
     let [a, b] = &scene.swarm.servers;
-    let refused = || {
-        let drops = a.plane.metrics().drops;
-        drops.iter().find(|(name, _)| *name == "ENCRYPT_REQUIRED").map_or(0, |(_, count)| *count)
-    };
-    let (receiver, before) = (scene.client.udp(81), refused());
+    let (receiver, before) = (scene.client.udp(FORGED_PORT), refused_frames(a));
     let sender = netns::inside(&b.namespace, || UdpSocket::bind("0.0.0.0:0")).unwrap();
     for port in [DATA_PATH_PORT, 4789, 7946] {
         sender.send_to(&frame, ("10.20.20.100", port)).unwrap();
     }
-    wait_for("the frame is counted", || refused() > before);
-    assert!(!arrives(&receiver, TEXT));
+    wait_for("the frame is counted", || refused_frames(a) > before);
+    assert!(!arrives(&receiver, FORGED));
     // The same frame arrives from inside the tunnel's namespace, which only root can enter.
     let inside = b.finish(async { std::fs::File::open("/run/netns/swarmnet").unwrap() });
     let root = netns::inside(&inside, || UdpSocket::bind("0.0.0.0:0")).unwrap();
     wait_for("the frame is valid", || {
-        root.send_to(&frame, "10.20.20.100:4789").is_ok() && arrives(&receiver, TEXT)
+        root.send_to(&frame, "10.20.20.100:4789").is_ok() && arrives(&receiver, FORGED)
     });
-    scene.swarm.wire.forget_leaks_with(TEXT);
+    scene.swarm.wire.forget_leaks_with(FORGED);
 }
 
 fn a_removed_server_is_cut_off(scene: &mut Scene) {
@@ -238,7 +256,7 @@ fn the_servers_meet_by_ipv6(scene: &mut Scene) {
 
 /// The containers are still there, and go on sending.
 fn the_tunnel_goes_with_the_last_network(scene: &mut Scene) {
-    scene.swarm.encrypts = false;
+    scene.swarm.secret = SecretNetwork::Missing;
     scene.swarm.tell();
     assert!(!is_echoed(&scene.client, WEB, SECRET));
     assert_no_tunnel(&scene.swarm);

@@ -86,9 +86,20 @@ impl Server {
 
     /// Ends the data plane, runs a command line, and starts the next data plane.
     pub(super) fn restart(&mut self, meanwhile: &str) {
-        let (plane, host) = (self.plane.clone(), Arc::clone(&self.host));
+        self.stop();
+        self.shell(&format!("cd {}; {meanwhile}", self.host.directory.path().display()));
+        self.start_again();
+    }
+
+    /// Ends the data plane; its state in the kernel stays.
+    pub(super) fn stop(&self) {
+        let plane = self.plane.clone();
         self.finish(async move { plane.shutdown().await });
-        self.shell(&format!("cd {}; {meanwhile}", host.directory.path().display()));
+    }
+
+    /// Starts the next data plane after [`Self::stop`].
+    pub(super) fn start_again(&mut self) {
+        let host = Arc::clone(&self.host);
         let resolver = Arc::clone(&self.resolver);
         self.plane =
             self.finish(async move { start_data_plane(&host, Attach::Auto, &resolver).await });

@@ -6,14 +6,16 @@
 //! ```
 
 use std::fs::File;
-use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use swarmnet_agent::managers::received_view::{ReceivedView, ViewSource};
 use swarmnet_agent::wiring::Wiring as _;
 use swarmnet_ebpf::netns;
 use swarmnet_model::network::encryption::{EncryptionScope, NodeEncryption, TunnelKey};
+use swarmnet_model::network::node_encryption::{EncryptionMode, Switch};
+use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::view::{Backend, NetworkItem, Peer, ServiceItem, Settings};
 use swarmnet_model::{
     EndpointSpec, Item, NodeId, NodeView, PortSpec, Protocol, PublishMode, Task, Vip, testing,
@@ -41,20 +43,43 @@ const FIRST_GATEWAY: Ipv4Addr = Ipv4Addr::new(172, 31, 240, 1);
 /// Longest wait for a state, in an emulated machine on a busy computer.
 const DEADLINE: Duration = Duration::from_secs(150);
 
+/// Held by the running swarm. Two swarms share no namespace, but would compete for the processor, and one would not
+/// wait for a kernel module that the other is loading.
+static TURN: Mutex<()> = Mutex::new(());
+
+/// State of the network `secret`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SecretNetwork {
+    Missing,
+    Clear,
+    Encrypted,
+}
+
 pub(super) struct Swarm {
     pub(super) servers: [Server; 2],
+    /// First three numbers of the servers' addresses.
+    subnet: [u8; 3],
     /// Last number of each server's address.
     pub(super) addresses: [u8; 2],
     /// False while server `b` is removed: it gets no views, and `a` does not know it.
     pub(super) has_b: bool,
-    pub(super) encrypts: bool,
+    /// Server without a session, which gets no views.
+    pub(super) offline: Option<usize>,
+    pub(super) secret: SecretNetwork,
+    pub(super) mode: EncryptionMode,
+    /// Progress of both servers in the last views, while the managers list them as switching.
+    pub(super) switches: Option<[Switch; 2]>,
+    /// Floating address of the service `web`.
+    pub(super) floating: Option<IpAddr>,
     /// True if the servers meet at `fd20::` and the last number of their addresses.
     pub(super) by_ipv6: bool,
     pub(super) wire: Wire,
     generation: u64,
     /// Keys in the last views.
     told: [Option<TunnelKey>; 2],
-    _switch: File,
+    /// Network namespace of the switch between the servers.
+    lan: File,
+    _turn: MutexGuard<'static, ()>,
 }
 
 pub(super) fn wait_for(what: &str, mut reached: impl FnMut() -> bool) {
@@ -86,36 +111,69 @@ fn task((name, server, network, address): (&str, usize, &str, &str)) -> Task {
     }
 }
 
+fn shell_inside(namespace: &File, line: &str) {
+    netns::inside(namespace, || Ok(shell(line))).unwrap();
+}
+
 impl Swarm {
-    /// Starts both servers, without encrypted networks and containers.
-    pub(super) fn start() -> Self {
-        let switch = netns::inside_new(|| File::open("/proc/thread-self/ns/net")).unwrap();
-        let on_switch = |line: &str| netns::inside(&switch, || Ok(shell(line))).unwrap();
-        on_switch("ip link add switch up type bridge");
-        let (servers, addresses) = ([Server::start(), Server::start()], [100, 110]);
-        for ((server, name), last) in servers.iter().zip(NAMES).zip(addresses) {
-            server.shell(&format!(
-                "ip link add eth0 up type veth peer name to-{name} netns {}
-                 ip address add 10.20.20.{last}/24 dev eth0; ip route add default via 10.20.20.1",
-                path_of(&switch)
-            ));
-            on_switch(&format!("ip link set to-{name} up master switch"));
-        }
-        let (wire, told) = (Wire::tap(&switch), [None; 2]);
-        let (has_b, encrypts, generation) = (true, false, 0);
+    /// Starts both servers, without the network `secret` and without containers.
+    pub(super) fn start(subnet: [u8; 3], mode: EncryptionMode) -> Self {
+        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let lan = netns::inside_new(|| File::open("/proc/thread-self/ns/net")).unwrap();
+        shell_inside(&lan, "ip link add switch up type bridge");
         let mut swarm = Self {
-            servers,
-            addresses,
+            servers: [Server::start(), Server::start()],
+            subnet,
+            addresses: [100, 110],
+            has_b: true,
+            offline: None,
+            secret: SecretNetwork::Missing,
+            mode,
+            switches: None,
+            floating: None,
             by_ipv6: false,
-            has_b,
-            encrypts,
-            wire,
-            generation,
-            told,
-            _switch: switch,
+            wire: Wire::tap(&lan),
+            generation: 0,
+            told: [None; 2],
+            lan,
+            _turn: turn,
         };
+        swarm.plug_in(A);
+        swarm.plug_in(B);
         swarm.tell();
         swarm
+    }
+
+    /// Connects a server to the switch.
+    fn plug_in(&self, server: usize) {
+        let name = NAMES[server];
+        self.servers[server].shell(&format!(
+            "ip link add eth0 up type veth peer name to-{name} netns {}
+             ip address add {}/24 dev eth0; ip route add default via {}",
+            path_of(&self.lan),
+            self.address(server),
+            self.in_subnet(1)
+        ));
+        shell_inside(&self.lan, &format!("ip link set to-{name} up master switch"));
+    }
+
+    /// Replaces a server with one that has nothing in its kernel but its address, and starts from its last view.
+    pub(super) fn reboot(&mut self, server: usize) {
+        self.servers[server].stop();
+        self.servers[server].shell("ip link del eth0");
+        self.servers[server] = Server::start();
+        self.plug_in(server);
+        self.send_view(server, ViewSource::Disk);
+    }
+
+    /// Returns the IPv4 address of a server.
+    pub(super) fn address(&self, server: usize) -> Ipv4Addr {
+        self.in_subnet(self.addresses[server])
+    }
+
+    pub(super) fn in_subnet(&self, last: u8) -> Ipv4Addr {
+        let [first, second, third] = self.subnet;
+        Ipv4Addr::new(first, second, third, last)
     }
 
     /// Connects a client to a second network card of server `a`, which has 192.168.7.1.
@@ -144,56 +202,95 @@ impl Swarm {
         })
     }
 
+    /// Returns the progress of both servers after their newest reports. As on a manager, a report removes no peer.
+    pub(super) fn reported_switches(&self) -> Option<[Switch; 2]> {
+        let mut switches = self.switches.clone()?;
+        for (switch, server) in switches.iter_mut().zip(&self.servers) {
+            let reported = server.plane.encrypted_peers().borrow().clone();
+            switch.encrypted_peers.extend(reported);
+        }
+        Some(switches)
+    }
+
     /// Sends new views, and waits until the servers have applied them.
     pub(super) fn tell(&mut self) {
-        (self.told, self.generation) = (self.keys(), self.generation + 1);
-        let source = ViewSource::Managers { generation: self.generation };
-        for server in (A..=B).filter(|server| *server == A || self.has_b) {
-            let (node, plane) = (NodeId::from_text(NAMES[server]), &self.servers[server].plane);
-            plane.set_view(ReceivedView::new(node, source, Arc::new(self.view(server))));
-            wait_for("the view is applied", || *plane.applied().borrow() == self.generation);
+        self.told = self.keys();
+        self.switches = self.reported_switches();
+        self.generation += 1;
+        for server in self.members().filter(|server| Some(*server) != self.offline) {
+            self.send_view(server, ViewSource::Managers { generation: self.generation });
+            let applied = self.servers[server].plane.applied();
+            wait_for("the view is applied", || *applied.borrow() == self.generation);
         }
     }
 
-    /// Passes new keys on until `reached`.
+    /// Passes new keys and reports on until `reached`.
     pub(super) fn manage_until(&mut self, what: &str, mut reached: impl FnMut(&Self) -> bool) {
         wait_for(what, || {
-            if self.keys() != self.told {
+            if self.keys() != self.told || self.reported_switches() != self.switches {
                 self.tell();
             }
             reached(self)
         });
     }
 
-    fn view(&self, of: usize) -> NodeView {
-        let encryption =
-            if self.encrypts { EncryptionScope::Networks } else { EncryptionScope::Nothing };
-        let settings =
-            Settings { data_path_port: DATA_PATH_PORT, encryption, ..testing::settings() };
-        let mut items: Vec<Item> = vec![settings.into(), testing::network("public", 2).into()];
-        for server in (A..=B).filter(|server| *server == A || self.has_b) {
-            let peer = testing::peer(NAMES[server], self.addresses[server]);
-            let addr6 = format!("fd20::{}", self.addresses[server]).parse().unwrap();
-            let addr = if self.by_ipv6 { addr6 } else { peer.addr };
-            items.push(Peer { tunnel_key: self.told[server], addr, ..peer }.into());
+    fn members(&self) -> impl Iterator<Item = usize> {
+        (A..=B).filter(move |server| *server == A || self.has_b)
+    }
+
+    fn send_view(&self, server: usize, source: ViewSource) {
+        let node = NodeId::from_text(NAMES[server]);
+        let received = ReceivedView::new(node, source, Arc::new(self.view(server)));
+        self.servers[server].plane.set_view(received);
+    }
+
+    fn peer(&self, server: usize) -> Peer {
+        let addr6: IpAddr = format!("fd20::{}", self.addresses[server]).parse().unwrap();
+        Peer {
+            addr: if self.by_ipv6 { addr6 } else { self.address(server).into() },
+            tunnel_key: self.told[server],
+            switch: self.switches.as_ref().map(|switches| switches[server].clone()),
+            floating: self.floating.iter().map(|address| (*address, true)).collect(),
+            ..testing::peer(NAMES[server], self.addresses[server])
         }
-        if self.encrypts {
-            let secret = NetworkItem { encrypted: true, ..testing::network("secret", 1) };
+    }
+
+    fn view(&self, of: usize) -> NodeView {
+        let has_secret = self.secret != SecretNetwork::Missing;
+        let encrypted = self.secret == SecretNetwork::Encrypted;
+        let settings = Settings {
+            data_path_port: DATA_PATH_PORT,
+            encryption: if encrypted {
+                EncryptionScope::Networks
+            } else {
+                EncryptionScope::Nothing
+            },
+            encryption_mode: self.mode,
+            ..testing::settings()
+        };
+        let mut items: Vec<Item> = vec![settings.into(), testing::network("public", 2).into()];
+        items.extend(self.members().map(|server| Item::from(self.peer(server))));
+        if has_secret {
+            let secret = NetworkItem { encrypted, ..testing::network("secret", 1) };
             let vips = vec![Vip {
                 network_id: secret.id.clone(),
                 address: "10.0.1.2/24".parse().unwrap(),
             }];
+            let floating = self.floating.into_iter().collect();
+            let publish = PublishRules { floating, ..PublishRules::default() };
             items.extend([
                 secret.into(),
-                ServiceItem { vips, ports: ports(), ..testing::service("web") }.into(),
+                ServiceItem { vips, ports: ports(), publish, ..testing::service("web") }.into(),
             ]);
         }
-        for found in TASKS.into_iter().filter(|task| self.encrypts || task.2 == "public") {
+        for found in TASKS.into_iter().filter(|task| has_secret || task.2 == "public") {
             let task = task(found);
+            let gateway = (found.0 == "web").then_some(FIRST_GATEWAY);
             let backend = Backend {
                 service_id: Some(task.service_id.clone()),
                 attachments: task.attachments.clone(),
-                encrypted_gateway: (found.0 == "web").then_some(FIRST_GATEWAY),
+                gateway: gateway.filter(|_| !encrypted),
+                encrypted_gateway: gateway.filter(|_| encrypted),
                 ..testing::backend(found.0, NAMES[found.1])
             };
             items.push(backend.into());

@@ -1,8 +1,8 @@
 //! Eavesdropper on the network between the servers: searches every packet for known texts.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::Read as _;
-use std::sync::{Arc, Mutex};
 
 use nix::sys::socket::{setsockopt, sockopt};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -11,12 +11,13 @@ use swarmnet_ebpf::netns;
 
 use super::swarm::{CLEAR_VNI, DATA_PATH_PORT};
 
-/// Text in all packets of the encrypted network, and in those of the clear one.
+/// Text in all packets that must be encrypted, and in those that may be clear.
 pub(super) const SECRET: &[u8] = b"canary-of-the-encrypted-network";
 pub(super) const PUBLIC: &[u8] = b"canary-of-the-clear-network";
 const ALL_PROTOCOLS: u16 = 3;
-/// Room for all packets of a test, so that a slow reader misses none.
+/// Room for all packets between two looks at the wire.
 const BUFFER_BYTES: usize = 256 << 20;
+const FRAME_BYTES_MAX: usize = 1 << 17;
 /// Offsets in a frame with a UDP datagram without IP options.
 const PROTOCOL_AT: usize = 23;
 const PORT_AT: usize = 36;
@@ -32,38 +33,51 @@ pub(super) struct Seen {
     /// of the clear network.
     pub(super) leaks: Vec<Vec<u8>>,
     pub(super) public: usize,
+    pub(super) vxlan: usize,
     pub(super) wireguard: usize,
 }
 
-pub(super) struct Wire(Arc<Mutex<Seen>>);
+pub(super) struct Wire {
+    socket: Socket,
+    seen: RefCell<Seen>,
+}
 
 impl Wire {
-    /// Listens on all devices of a namespace, until the process ends.
+    /// Listens on all devices of a namespace.
     pub(super) fn tap(namespace: &File) -> Self {
         let all = Protocol::from(i32::from(ALL_PROTOCOLS.to_be()));
         let socket = netns::inside(namespace, || Socket::new(Domain::PACKET, Type::RAW, Some(all)));
-        let mut socket = socket.unwrap();
+        let socket = socket.unwrap();
         setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_BYTES).unwrap();
-        let seen = Arc::new(Mutex::new(Seen::default()));
-        let shared = Arc::clone(&seen);
-        std::thread::spawn(move || {
-            let mut frame = vec![0; 1 << 17];
-            loop {
-                let length = socket.read(&mut frame).unwrap();
-                shared.lock().unwrap().note(&frame[..length]);
-            }
-        });
-        Self(seen)
+        socket.set_nonblocking(true).unwrap();
+        Self { socket, seen: RefCell::default() }
+    }
+
+    /// Forgets all packets until now.
+    pub(super) fn forget(&self) {
+        self.read_waiting(|_| {});
+        *self.seen.borrow_mut() = Seen::default();
     }
 
     /// Forgets the packets that the test has sent in clear text itself.
     pub(super) fn forget_leaks_with(&self, text: &[u8]) {
-        let mut seen = self.0.lock().unwrap();
-        seen.leaks.retain(|frame| !frame.windows(text.len()).any(|part| part == text));
+        let mut leaks = self.seen().leaks;
+        leaks.retain(|frame| !frame.windows(text.len()).any(|part| part == text));
+        self.seen.borrow_mut().leaks = leaks;
     }
 
+    /// Returns all packets until now.
     pub(super) fn seen(&self) -> Seen {
-        self.0.lock().unwrap().clone()
+        let mut seen = self.seen.borrow_mut();
+        self.read_waiting(|frame| seen.note(frame));
+        seen.clone()
+    }
+
+    fn read_waiting(&self, mut note: impl FnMut(&[u8])) {
+        let mut frame = vec![0; FRAME_BYTES_MAX];
+        while let Ok(length) = (&self.socket).read(&mut frame) {
+            note(&frame[..length]);
+        }
     }
 }
 
@@ -85,6 +99,7 @@ impl Seen {
             self.leaks.push(frame.iter().take(100).copied().collect());
         }
         self.public += usize::from(has(PUBLIC));
+        self.vxlan += usize::from(is_vxlan);
         self.wireguard += usize::from(is_to(7946));
     }
 }
