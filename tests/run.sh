@@ -224,7 +224,7 @@ matrix_part() { # name
     case $1 in
         kernels) beside oldest_kernel other_kernels_and_compilers ;;
         engines) older_engines ;;
-        harsh) SWARMNET_LAB_AWKWARD=1 SWARMNET_LAB_DIRECT=1 SWARMNET_LAB_NICS=tap cluster_cases "harsh run" --tier=matrix ;;
+        harsh) SWARMNET_LAB_AWKWARD=1 SWARMNET_LAB_NICS=tap cluster_cases "harsh run" --tier=matrix ;;
         awkward) SWARMNET_LAB_AWKWARD=1 cluster_cases "cluster cases on awkward hosts" --tier=matrix ;;
         direct) SWARMNET_LAB_DIRECT=1 cluster_cases "cluster cases with direct routing" --tier=matrix ;;
         mixed) SWARMNET_LAB_MIXED=1 cluster_cases "cluster cases beside the last release" --tier=matrix ;;

@@ -71,8 +71,8 @@ impl DirectPath {
         valid_until + CLOCK_LAG >= Duration::from_nanos(since_ns) + validity
     }
 
-    /// True if real packets have used the tunnel within about `period`, because their probe failed.
-    /// Only they set `next_probe_ns` of an unproven path.
+    /// True if bulk data has used the tunnel within about `period`, because its probe failed.
+    /// Only such data sets `next_probe_ns` of an unproven path.
     #[must_use]
     pub fn has_failed_within(&self, period: Duration, now_ns: u64) -> bool {
         let idle_time = Duration::from_nanos(now_ns.saturating_sub(self.next_probe_ns));

@@ -11,6 +11,7 @@ const SIOCETHTOOL: libc::Ioctl = 0x8946;
 const ETHTOOL_GTXCSUM: u32 = 0x16;
 const ETHTOOL_STXCSUM: u32 = 0x17;
 const ETHTOOL_GSTRINGS: u32 = 0x1b;
+const ETHTOOL_GFEATURES: u32 = 0x3a;
 const ETHTOOL_SFEATURES: u32 = 0x3b;
 const ETH_SS_FEATURES: u32 = 4;
 /// Room for the names of features; Linux has 64.
@@ -23,6 +24,14 @@ struct FeatureNames {
     set: u32,
     count: u32,
     names: [[u8; 32]; FEATURES_MAX],
+}
+
+/// `struct ethtool_gfeatures`; each block has the available, requested, active and fixed bits.
+#[repr(C)]
+struct FeatureStates {
+    command: u32,
+    count: u32,
+    blocks: [[u32; 4]; FEATURES_MAX / 32],
 }
 
 /// `struct ethtool_sfeatures`; each block has the bits to change, and their new values.
@@ -56,12 +65,33 @@ pub fn set_checksum_offload(device: &str, on: bool) -> io::Result<()> {
     ask(device, Setting { command: ETHTOOL_STXCSUM, value: on.into() }).map(drop)
 }
 
+/// Returns true if the device takes GSO packets with the marks of a UDP tunnel.
+///
+/// # Errors
+/// The device does not exist.
+pub fn has_tunnel_segmentation(device: &str) -> io::Result<bool> {
+    let (bit, count) = find_tunnel_segmentation(device)?;
+    let mut states =
+        FeatureStates { command: ETHTOOL_GFEATURES, count, blocks: Default::default() };
+    ethtool(device, &mut states)?;
+    let [_, _, active, _] = states.blocks[bit / 32];
+    Ok(active & (1 << (bit % 32)) != 0)
+}
+
 /// Lets the kernel segment GSO packets with the marks of a UDP tunnel before the device gets them.
 ///
 /// # Errors
 /// The device does not exist, or the process has no right to change it.
 pub fn disable_tunnel_segmentation(device: &str) -> io::Result<()> {
-    // The numbers of features differ between kernels.
+    let (bit, count) = find_tunnel_segmentation(device)?;
+    let mut change =
+        FeatureChange { command: ETHTOOL_SFEATURES, count, blocks: Default::default() };
+    change.blocks[bit / 32] = [1 << (bit % 32), 0];
+    ethtool(device, &mut change)
+}
+
+/// Returns the number of the feature, which differs between kernels, and the number of blocks of features.
+fn find_tunnel_segmentation(device: &str) -> io::Result<(usize, u32)> {
     let mut known = FeatureNames {
         command: ETHTOOL_GSTRINGS,
         set: ETH_SS_FEATURES,
@@ -70,14 +100,7 @@ pub fn disable_tunnel_segmentation(device: &str) -> io::Result<()> {
     };
     ethtool(device, &mut known)?;
     let bit = known.names.iter().position(|name| name.starts_with(b"tx-udp_tnl-segmentation\0"));
-    let bit = bit.ok_or(io::ErrorKind::Unsupported)?;
-    let mut change = FeatureChange {
-        command: ETHTOOL_SFEATURES,
-        count: known.count.div_ceil(32),
-        blocks: Default::default(),
-    };
-    change.blocks[bit / 32] = [1 << (bit % 32), 0];
-    ethtool(device, &mut change)
+    Ok((bit.ok_or(io::ErrorKind::Unsupported)?, known.count.div_ceil(32)))
 }
 
 fn ask(device: &str, mut setting: Setting) -> io::Result<u32> {

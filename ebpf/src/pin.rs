@@ -381,7 +381,7 @@ fn pin_also(map: &Path, pin: &Path) -> io::Result<()> {
 pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapId::Lflags];
 
 /// Further flow maps, which [`FLOW_LAYOUT_ID`] does not cover. A map with another layout needs another name.
-const FURTHER_FLOW_MAPS: [MapId; 7] = [
+const FURTHER_FLOW_MAPS: [MapId; 8] = [
     MapId::CtNew,
     MapId::Ipv6Clients,
     MapId::Ipv6ClientsNew,
@@ -389,6 +389,7 @@ const FURTHER_FLOW_MAPS: [MapId; 7] = [
     MapId::DirectPaths,
     MapId::DirectSenders,
     MapId::DirectUntil,
+    MapId::DirectPauses,
 ];
 
 /// Maps of network policy and bans, shared like [`FURTHER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.

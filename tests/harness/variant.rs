@@ -12,7 +12,7 @@ pub const OLDER_NODE: &str = "node02";
 pub enum Variant {
     /// As with `up --awkward`. The lab reads the variable itself.
     Awkward,
-    /// The swarms have the setting `network.direct-routing`.
+    /// The swarms have the setting `network.direct-routing` at `true`.
     Direct,
     /// As with `up --nics tap`. The lab reads the variable itself.
     Tap,
@@ -26,8 +26,9 @@ impl Variant {
     pub const ALL: [Self; 5] =
         [Self::Awkward, Self::Direct, Self::Tap, Self::Mixed, Self::ClassicStore];
 
-    /// The variants that the matrix combines in its harsh run.
-    pub const HARSH: [Self; 3] = [Self::Awkward, Self::Direct, Self::Tap];
+    /// The variants that the matrix combines in its harsh run. Awkward hosts have no tunnel offload, so their bulk
+    /// traffic is direct by default.
+    pub const HARSH: [Self; 2] = [Self::Awkward, Self::Tap];
 
     /// Returns the variants of this run.
     pub fn chosen() -> impl Iterator<Item = Self> {
@@ -73,6 +74,18 @@ fn is_set(variable: &str) -> bool {
     let value = std::env::var(variable).unwrap_or_default();
     assert!(["", "0", "1"].contains(&value.as_str()), "{variable} must be 0 or 1");
     value == "1"
+}
+
+/// Returns the value of `network.direct-routing` in this run; `None` for the default.
+pub(super) fn direct_routing() -> Option<&'static str> {
+    if Variant::Direct.is_on() {
+        Some("true")
+    } else if Variant::Awkward.is_on() && !Variant::Tap.is_on() {
+        // The harsh run has the default, so this run covers the tunnel without offload.
+        Some("false")
+    } else {
+        None
+    }
 }
 
 /// Returns the last release's program, which `tests/build-previous.sh` builds. `PREVIOUS` replaces it.

@@ -27,7 +27,7 @@ pub(super) struct Hop<'a> {
 }
 
 impl Hop<'_> {
-    /// Returns the text of the step, and its way if direct routing is on.
+    /// Returns the text of the step, and its way if direct routing is on or the nodes encrypt all traffic.
     pub(super) fn explain(
         &self,
         evidence: &Evidence,
@@ -52,9 +52,12 @@ impl Hop<'_> {
         node: Destination,
     ) -> Result<Option<Obstacle>, DebugError> {
         let maps = &evidence.maps;
+        if self.encrypted || node.is_encrypted() {
+            return Ok(Some(Obstacle::local(Cause::Encrypted)));
+        }
         let device = maps.get::<Ifaces>(&self.ifindex)?.unwrap_or_default();
         let netfilter = maps.get::<Conf>(&0)?.unwrap_or_default().netfilter;
-        if let Some(cause) = self.needs_tunnel(&device, netfilter & NETFILTER_IPV4 != 0) {
+        if let Some(cause) = needs_tunnel(&device, netfilter & NETFILTER_IPV4 != 0) {
             return Ok(Some(Obstacle::local(cause)));
         }
         let end = |address, port| {
@@ -66,27 +69,18 @@ impl Hop<'_> {
         Ok(direct::obstacles(maps, &[Sample { node, vni: self.vni, from, to }]).pop().flatten())
     }
 
-    /// Returns the reason why the programs would not even try a direct path for this packet.
-    fn needs_tunnel(&self, device: &Iface, clients_pass_firewall: bool) -> Option<Cause> {
-        let is_bare_uplink = device.flags & IFACE_UPLINK != 0 && device.mac == [0; 6];
-        if self.encrypted {
-            Some(Cause::Encrypted)
-        } else if device.flags & IFACE_ROUTER != 0 {
-            Some(Cause::NetAdmin)
-        } else if is_bare_uplink && !clients_pass_firewall {
-            // After the firewall, a packet arrives with an Ethernet header.
-            Some(Cause::ClientWithoutEthernet)
-        } else {
-            None
-        }
-    }
-
     fn text(&self, node: &str, routing: Option<&Routing>) -> String {
         let goes = if self.is_answer { "the reply goes" } else { "goes" };
-        let route = match routing.map(|routing| routing.way) {
-            _ if self.encrypted => format!("through the encrypted tunnel to {node}"),
+        let way =
+            if self.encrypted { Some(Way::Encrypted) } else { routing.map(|routing| routing.way) };
+        let route = match way {
+            Some(Way::Encrypted) => {
+                return format!("{goes} through the encrypted tunnel to {node}");
+            }
             None => format!("through the tunnel to {node}"),
-            Some(Way::Direct) => format!("directly to {node}; only the handshake uses VXLAN"),
+            Some(Way::Direct) => {
+                format!("directly to {node} during bulk transfers with a client port from 32768 on")
+            }
             Some(Way::Vxlan) => format!("through the VXLAN tunnel to {node}"),
             Some(Way::Unknown) => format!("to {node}"),
         };
@@ -94,6 +88,19 @@ impl Hop<'_> {
             Some(reason) => format!("{goes} {route}: {}", reason.text),
             None => format!("{goes} {route}"),
         }
+    }
+}
+
+/// Returns the reason why the programs would not even try a direct path for a packet from this device.
+fn needs_tunnel(device: &Iface, clients_pass_firewall: bool) -> Option<Cause> {
+    let is_bare_uplink = device.flags & IFACE_UPLINK != 0 && device.mac == [0; 6];
+    if device.flags & IFACE_ROUTER != 0 {
+        Some(Cause::NetAdmin)
+    } else if is_bare_uplink && !clients_pass_firewall {
+        // After the firewall, a packet arrives with an Ethernet header.
+        Some(Cause::ClientWithoutEthernet)
+    } else {
+        None
     }
 }
 
@@ -113,7 +120,7 @@ mod tests {
     };
 
     #[test]
-    fn a_step_names_the_way_only_with_direct_routing() {
+    fn a_step_names_its_way() {
         let encrypted = Hop { encrypted: true, ..CALL };
         let reply = Hop { is_answer: true, ..CALL };
         let routing = |cause: Option<Cause>| Routing::new(cause.map(Obstacle::local), "a", "b");
@@ -122,15 +129,15 @@ mod tests {
             encrypted.text("b", None),
             CALL.text("b", Some(&routing(None))),
             reply.text("b", Some(&routing(Some(Cause::OtherSegment)))),
-            encrypted.text("b", Some(&routing(Some(Cause::Encrypted)))),
+            CALL.text("b", Some(&routing(Some(Cause::Encrypted)))),
             CALL.text("b", Some(&routing(Some(Cause::Untested)))),
         ];
         expect![[r"
             goes through the tunnel to b
             goes through the encrypted tunnel to b
-            goes directly to b; only the handshake uses VXLAN
+            goes directly to b during bulk transfers with a client port from 32768 on
             the reply goes through the VXLAN tunnel to b: a reaches b through a router
-            goes through the encrypted tunnel to b: encrypted traffic is never direct
+            goes through the encrypted tunnel to b
             goes to b: a could not test the direct path to b"]]
         .assert_eq(&texts.join("\n"));
     }
@@ -141,10 +148,8 @@ mod tests {
         let router = Iface { flags: IFACE_ROUTER, ..task };
         let ethernet = Iface { flags: IFACE_UPLINK, ..task };
         let vpn = Iface { mac: [0; 6], ..ethernet };
-        let causes = [task, router, ethernet, vpn].map(|device| CALL.needs_tunnel(&device, false));
+        let causes = [task, router, ethernet, vpn].map(|device| needs_tunnel(&device, false));
         assert_eq!(causes, [None, Some(Cause::NetAdmin), None, Some(Cause::ClientWithoutEthernet)]);
-        assert_eq!(CALL.needs_tunnel(&vpn, true), None);
-        let encrypted = Hop { encrypted: true, ..CALL };
-        assert_eq!(encrypted.needs_tunnel(&task, false), Some(Cause::Encrypted));
+        assert_eq!(needs_tunnel(&vpn, true), None);
     }
 }

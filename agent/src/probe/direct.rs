@@ -1,7 +1,8 @@
 //! Finds out whether TCP traffic to another node would be direct, and if not, why.
 //!
 //! The agent's obstacles are in map `nodes`. Everything else is decided by the programs' own probe
-//! (`ebpf/bpf/lib/direct/probe.h`), which a sample starts just as a real packet does.
+//! (`ebpf/bpf/lib/direct/probe.h`), which a sample starts just as bulk data does. A sample does not wait for
+//! the pause after failed probes, and its proof ends that pause.
 
 use std::io;
 use std::net::{IpAddr, SocketAddrV4};
@@ -23,7 +24,7 @@ const PAUSES_MS: [u64; 6] = [20, 40, 80, 160, 320, 640];
 pub(crate) const CLIENT_PORT: u16 = 60_999;
 const UNTESTED: Obstacle = Obstacle::local(Cause::Untested);
 
-/// Other node, as the maps know it while direct routing is on.
+/// Other node, as the maps know it while direct routing is on or all traffic with that node is encrypted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Destination {
     pub(super) index: u16,
@@ -40,6 +41,11 @@ impl Destination {
         (!is_off).then_some(Self { index, entry })
     }
 
+    /// True if all traffic to this node is encrypted.
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.entry.encryption != abi::ENCRYPTION_OFF
+    }
+
     /// Returns the reason why the agent allows no direct frames to this node.
     fn obstacle(&self) -> Option<Obstacle> {
         (self.entry.direct == 0).then(|| match self.entry.obstacle {
@@ -49,6 +55,9 @@ impl Destination {
             abi::OBSTACLE_IPSEC => Obstacle::local(Cause::Ipsec),
             abi::OBSTACLE_KERNEL_ENCAPSULATION => Obstacle::local(Cause::KernelEncapsulation),
             abi::OBSTACLE_BOND => Obstacle::local(Cause::Bond),
+            abi::OBSTACLE_ENCRYPTED => Obstacle::local(Cause::Encrypted),
+            abi::OBSTACLE_PUBLIC_NODE => Obstacle::local(Cause::PublicNode),
+            abi::OBSTACLE_TUNNEL_OFFLOAD => Obstacle::local(Cause::TunnelOffload),
             _ => Obstacle::local(Cause::NotAllowed),
         })
     }
@@ -147,6 +156,7 @@ pub(super) fn obstacle_of(path: &DirectPath) -> Obstacle {
         abi::DIRECT_NO_TASK => Cause::UnknownAddress,
         abi::DIRECT_FULL => Cause::TableFull,
         abi::DIRECT_REWRITTEN => Cause::FramesRewritten,
+        abi::DIRECT_PUBLIC => Cause::PublicAddress,
         _ => Cause::Other,
     };
     Obstacle { cause, is_remote: path.is_remote_result != 0 }

@@ -15,7 +15,6 @@ use swarmnet_model::diagnostics::routing::{
 use swarmnet_model::view::Peer;
 
 use super::direct::{self, CLIENT_PORT, Destination, Sample};
-use crate::netlink::diag_message::{TCP, UDP};
 
 /// Ends of the sample for a pair of nodes: addresses for documentation, which need no task.
 const CLIENT: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(192, 0, 2, 253), CLIENT_PORT);
@@ -86,14 +85,9 @@ fn with_exceptions(
 
 /// Describes the packets of a path.
 fn traffic(key: &DirectKey) -> String {
-    let with_port = |protocol| match key.port.port() {
-        0 => format!("{protocol} on high ports"),
-        port => format!("{protocol} port {port}"),
-    };
-    let packets = match key.proto {
-        TCP => with_port("TCP"),
-        UDP => with_port("UDP"),
-        _ => "ping".to_owned(),
+    let packets = match key.port.port() {
+        0 => "TCP on high ports".to_owned(),
+        port => format!("TCP port {port}"),
     };
     let task = key.task_address();
     match key.vni {
@@ -134,12 +128,10 @@ mod tests {
     }
 
     #[test]
-    fn traffic_is_named_by_protocol_port_and_task() {
+    fn traffic_is_named_by_port_and_task() {
         assert_eq!(traffic(&key(OVERLAY, 40_000)), "TCP on high ports to 10.0.1.5");
         assert_eq!(traffic(&key(VNI_MESH_FWD, 80)), "TCP port 80 from clients to 10.0.1.5");
         assert_eq!(traffic(&key(VNI_MESH_RET, 80)), "TCP port 80 from 10.0.1.5 to clients");
-        let other = |proto| traffic(&DirectKey { proto, ..key(OVERLAY, 53) });
-        assert_eq!([other(UDP), other(1)], ["UDP port 53 to 10.0.1.5", "ping to 10.0.1.5"]);
     }
 
     #[test]

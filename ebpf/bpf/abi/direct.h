@@ -11,10 +11,11 @@ enum direct_time { /* milliseconds */
 	DIRECT_RENEW_MS = 400,      /* from an answered probe to the next one */
 	DIRECT_VALID_MS = 1200,     /* use of a path after its probe; TCP retransmits for the third time at 1,400 ms */
 	DIRECT_EXPECT_MS = 3000,    /* acceptance of a path's frames after its probe; includes the time in queues */
+	DIRECT_PAUSE_MAX_MS = 3600000, /* between two probes of a pair of nodes whose probes keep failing */
 };
 
 enum direct_limit {
-	DIRECT_HIGH_PORTS = 32768, /* ports from this number on share a path, because clients choose them randomly */
+	DIRECT_HIGH_PORTS = 32768, /* lowest port of a client; servers with such ports share a path */
 };
 
 /* Steps of a probe; lib/direct/probe.h shows their order. */
@@ -41,6 +42,7 @@ enum direct_result {
 	DIRECT_NO_TASK = 8,       /* an address of the probe belongs to no task of the expected node */
 	DIRECT_FULL = 9,          /* `direct_senders` is full */
 	DIRECT_REWRITTEN = 10,    /* a direct frame has arrived with other addresses or ports */
+	DIRECT_PUBLIC = 11,       /* an address is public, and the agent allows only private ones */
 };
 
 /* Reason why the agent does not let the programs try direct routing to a node. */
@@ -52,6 +54,9 @@ enum direct_obstacle {
 	OBSTACLE_IPSEC = 5,
 	OBSTACLE_KERNEL_ENCAPSULATION = 6,
 	OBSTACLE_BOND = 7,
+	OBSTACLE_ENCRYPTED = 8,
+	OBSTACLE_PUBLIC_NODE = 9,
+	OBSTACLE_TUNNEL_OFFLOAD = 10,
 };
 
 /* Packets that one probe stands for. */
@@ -60,8 +65,8 @@ struct direct_key {
 	__u32 vni;
 	__be32 clients; /* of a published port: their private /24, 240.0.0.0 for aliases of IPv6 clients, else 0 */
 	__u16 node;
-	__be16 port;  /* of the server; 0 for high ports and ping */
-	__u8 proto;   /* ICMPv6 counts as ICMP */
+	__be16 port;  /* of the server; 0 for high ports */
+	__u8 proto;   /* TCP */
 	__u8 is_ipv6;
 	__u16 pad;
 };
@@ -78,6 +83,15 @@ struct direct_path {
 	__u8 is_remote_result; /* 1: the other node has found it */
 };
 SWN_SIZE(direct_path, 40);
+
+/* Pause between the probes of all invalid paths to a node. */
+struct direct_pause {
+	__u64 until_ns; /* 0: no probe has the turn */
+	__be32 addr;    /* of the node, whose index may pass to another one */
+	__u16 nonce;    /* low half of the nonce of the path that has the turn */
+	__u16 failures; /* probes since the last proof, including the one that has the turn */
+};
+SWN_SIZE(direct_pause, 16);
 
 /* Frames of a neighbour that have a task's address. */
 struct direct_sender_key {

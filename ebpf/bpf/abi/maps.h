@@ -115,7 +115,7 @@ PINNED_MAP(unbanned, ARRAY, BANS_VERSION + 1, 0, __u32, __u64);
 PINNED_MAP(floating, HASH, 256, LAZY, __be32, struct floating);
 GROWING_MAP(queues, HASH, OF_AGENT, LAZY, __u32, struct queues);
 PINNED_MAP(queue_bitmap, ARRAY, 65536 / 64, 0, __u32, __u64);
-PINNED_MAP(capacities, ARRAY, 64, 0, __u32, __u32); /* no program reads it */
+PINNED_MAP(capacities, ARRAY, 128, 0, __u32, __u32); /* no program reads it */
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
@@ -145,6 +145,7 @@ PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node_probes);
 GROWING_MAP(direct_paths, LRU, OF_PROGRAMS, 0, struct direct_key, struct direct_path);
 GROWING_MAP(direct_senders, HASH, OF_PROGRAMS, LAZY, struct direct_sender_key, struct direct_sender);
 PINNED_MAP(direct_until, ARRAY, 1, 0, __u32, __u64); /* latest time in `direct_senders` */
+PINNED_MAP(direct_pauses, ARRAY, NODE_ENCRYPTED, 0, __u32, struct direct_pause); /* by node */
 PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -> MAC that has answered for it */
 PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connections that the agent has yet to copy */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);

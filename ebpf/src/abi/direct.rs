@@ -5,7 +5,7 @@ use crate::plain::{Be16, Be32, Be128, EnumLayout, Layout, abi_enums, abi_structs
 abi_enums! {
     "direct_time" as u32 {
         DIRECT_RETRY_MS = 50, DIRECT_RETRY_MAX_MS = 3200, DIRECT_RENEW_MS = 400,
-        DIRECT_VALID_MS = 1200, DIRECT_EXPECT_MS = 3000,
+        DIRECT_VALID_MS = 1200, DIRECT_EXPECT_MS = 3000, DIRECT_PAUSE_MAX_MS = 3_600_000,
     }
     "direct_limit" as u16 { DIRECT_HIGH_PORTS = 32768, }
     "direct_step" as u8 {
@@ -15,12 +15,13 @@ abi_enums! {
     "direct_result" as u8 {
         DIRECT_NOT_RECEIVED = 0, DIRECT_NOT_DELIVERED = 1, DIRECT_PROVEN = 2, DIRECT_OFF = 3,
         DIRECT_OTHER_SEGMENT = 4, DIRECT_NO_NEIGHBOR = 5, DIRECT_GATEWAY = 6, DIRECT_AMBIGUOUS = 7,
-        DIRECT_NO_TASK = 8, DIRECT_FULL = 9, DIRECT_REWRITTEN = 10,
+        DIRECT_NO_TASK = 8, DIRECT_FULL = 9, DIRECT_REWRITTEN = 10, DIRECT_PUBLIC = 11,
     }
     "direct_obstacle" as u32 {
         OBSTACLE_SETTING = 0, OBSTACLE_IPV6 = 2, OBSTACLE_NAT = 3,
         OBSTACLE_NO_ETHERNET = 4, OBSTACLE_IPSEC = 5, OBSTACLE_KERNEL_ENCAPSULATION = 6,
-        OBSTACLE_BOND = 7,
+        OBSTACLE_BOND = 7, OBSTACLE_ENCRYPTED = 8, OBSTACLE_PUBLIC_NODE = 9,
+        OBSTACLE_TUNNEL_OFFLOAD = 10,
     }
 }
 
@@ -37,9 +38,9 @@ abi_structs! {
         clients: Be32,
         /// Index of the other node.
         node: u16,
-        /// Port of the server; zero from `DIRECT_HIGH_PORTS` on, and for ping.
+        /// Port of the server; zero from `DIRECT_HIGH_PORTS` on.
         port: Be16,
-        /// IP protocol; ICMPv6 counts as ICMP.
+        /// IP protocol: TCP.
         proto: u8,
         /// 1 for IPv6.
         is_ipv6: u8,
@@ -50,7 +51,7 @@ abi_structs! {
     DirectPath = "direct_path" {
         /// Time until which packets take the path.
         valid_until_ns: u64,
-        /// Time from which a packet starts the next probe.
+        /// Time from which bulk data starts the next probe.
         next_probe_ns: u64,
         /// Destination and source MAC of the frames.
         macs: [u8; 12],
@@ -64,6 +65,17 @@ abi_structs! {
         result: u8,
         /// 1 if the other node has found that result.
         is_remote_result: u8,
+    }
+    /// Value of map `direct_pauses`: the pause between the probes of all invalid paths to a node.
+    DirectPause = "direct_pause" {
+        /// Time from which the next probe may take the turn; zero if no probe has it.
+        until_ns: u64,
+        /// Address of the node. The programs reset the entry if its index passes to another node.
+        addr: Be32,
+        /// Low half of the nonce of the path that has the turn.
+        nonce: u16,
+        /// Probes since the last proof, including the one that has the turn.
+        failures: u16,
     }
     /// Key of map `direct_senders`: the frames of a neighbour that have a task's address.
     DirectSenderKey = "direct_sender_key" {

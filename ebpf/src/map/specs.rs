@@ -4,8 +4,8 @@ use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use crate::abi::{
     Aliased, AllowKey, Asked, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey, CtValue,
-    DirectKey, DirectPath, DirectSender, DirectSenderKey, DnsClient, EgressKey, Ep, EpKey,
-    EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey, FragValue, Iface, Ipv6Client,
+    DirectKey, DirectPath, DirectPause, DirectSender, DirectSenderKey, DnsClient, EgressKey, Ep,
+    EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey, FragValue, Iface, Ipv6Client,
     Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes, Origin, OriginKey, Peer, Plain,
     PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey, Prefix6Key, Probe, Queues,
     Resolved, ResolvedKey, RuleKey, Service, SockKey, SockValue, SvcStat, Traffic, TrafficKey,
@@ -184,7 +184,7 @@ maps! {
     /// By node: the probes since the node's last packet.
     Unanswered = "unanswered" Array (0) 8_192, u32 => NodeProbes;
     /// Sizes to which the tables can grow, by [`MapId`].
-    Capacities = "capacities" Array (0) 64, u32 => u32;
+    Capacities = "capacities" Array (0) 128, u32 => u32;
     /// Established flows.
     Ct = "ct_open" Hash (NO_PREALLOC) 131_072 from 65_536 WhenFilled, CtKey => CtValue;
     /// Flows that are not established yet, or have ended.
@@ -275,6 +275,8 @@ maps! {
     DirectSenders = "direct_senders" Hash (NO_PREALLOC) 65_536 from 1_024 WhenFilled, DirectSenderKey => DirectSender;
     /// Latest time in `direct_senders`, element 0.
     DirectUntil = "direct_until" Array (0) 1, u32 => u64;
+    /// By node: the pause after failed probes of direct paths.
+    DirectPauses = "direct_pauses" Array (0) 4_096, u32 => DirectPause;
     /// Queues of the tasks with a bandwidth limit, by the interface index of each host side.
     QueuesMap = "queues" Hash (NO_PREALLOC) 16_384 from 256 BeforeWrite, u32 => Queues;
     /// Interface indexes that `queues` has had since the boot; each write to `queues` keeps them up to date.

@@ -22,7 +22,7 @@ const OUTER_HEADERS: usize = 50;
 const VXLAN_PORT: u16 = 4789;
 /// Offset of a probe's message after the IP header.
 const MESSAGE_AT: usize = 24;
-const ICMP: u8 = 1;
+const TCP_CHECKSUM_END: usize = 18;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const SYN: u8 = 2;
@@ -163,17 +163,10 @@ impl Packet {
             assert_eq!(self.bytes[2..4], len, "length of {shown:x?}");
             assert_eq!(sum_of(&self.bytes[..self.header_len()]), 0xffff, "IP sum of {shown:x?}");
         }
-        if self.protocol() == UDP {
-            assert_eq!(payload[4..6], payload_len, "UDP length of {shown:x?}");
-        }
-        let summed = match self.protocol() {
-            ICMP => payload.to_vec(),
-            protocol => [self.address_bytes(), &payload_len, &[0, protocol], payload].concat(),
-        };
+        let summed = [self.address_bytes(), &payload_len, &[0, TCP], payload].concat();
         assert_eq!(sum_of(&summed), 0xffff, "checksum of {shown:x?}");
         assert_eq!(self.message().map(|message| message.magic), Some(ETH_PROBE), "{shown:x?}");
-        let header_end = if self.protocol() == TCP { 18 } else { 8 };
-        let before = &payload[header_end..MESSAGE_AT];
+        let before = &payload[TCP_CHECKSUM_END..MESSAGE_AT];
         let after = &payload[MESSAGE_AT + size_of::<DirectProbe>()..];
         assert!(before.iter().chain(after).all(|byte| *byte == 0), "padding of {shown:x?}");
     }

@@ -4,7 +4,7 @@
 //! whereas a single direct frame fails a test that expects none.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, UdpSocket};
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
@@ -14,16 +14,18 @@ use swarmnet_ebpf::packet_socket;
 
 use crate::capture::{Capture, Packet, sum_of};
 use crate::ipv6::{add_address, serve_at};
-use crate::ipv6_overlay::{dual_stack, pings};
+use crate::ipv6_overlay::dual_stack;
 use crate::lab::{Host, Lab, NODES, OTHER, OVERLAY, inside, must, output, paths, wait_until};
-use crate::traffic::{DEADLINE, exchange};
+use crate::traffic::DEADLINE;
 use crate::transfer::Transfer;
 
-/// Enough for trains of segments.
-const BYTES: usize = 50_000;
+/// Enough for bulk data, also in an emulated machine, where TCP begins with short trains of segments.
+const BYTES: usize = 300_000;
 /// Longest packet in the lab's tunnel.
 const MTU: usize = 1450;
 const PUBLISHED: &str = "10.20.20.100:30000";
+const PUBLISHED6: &str = "[fd20::100]:30000";
+const T3: &str = "10.0.1.5:80";
 /// Address of `t4`, whose port 80 is free for transfers.
 const T4: &str = "10.0.1.6:80";
 
@@ -61,13 +63,19 @@ fn set_network_flags(host: &Host, flags: u32) {
     maps.set::<Vnis>(&OVERLAY, &VniValue { flags, ..network }).unwrap();
 }
 
-/// Removes all paths, so that the next packet starts a probe at once.
+/// Removes all paths and pauses, so that the next bulk data starts a probe at once.
 fn forget_paths(lab: &Lab) {
     for maps in lab.hosts.iter().map(Host::maps) {
         for key in maps.keys::<DirectPaths>().unwrap() {
             maps.delete::<DirectPaths>(&key).unwrap();
         }
+        maps.set::<DirectPauses>(&1, &DirectPause::default()).unwrap();
     }
+}
+
+/// Sends bulk data in both directions.
+fn call_in_bulk(lab: &Lab, from: &str, to: &str) {
+    lab.tcp(from, to, BYTES).unwrap();
 }
 
 /// Returns the key by which the second host knows the first one's frames for a task.
@@ -178,27 +186,8 @@ fn probes_prove_a_path_for_each_kind_of_traffic() {
             assert_becomes_direct(&lab, &format!("TCP from {from} to {to}, {offloads}"), || {
                 assert_eq!(lab.tcp(from, to, BYTES), Ok((client.to_owned(), to.to_owned())));
             });
-            assert_becomes_direct(&lab, &format!("UDP from {from} to {to}, {offloads}"), || {
-                assert_eq!(lab.udp(from, to, 1400), Ok((client.to_owned(), 1400)));
-            });
         }
-        assert_becomes_direct(&lab, "an IPv6 client", || {
-            lab.tcp("c", "[fd20::100]:30000", BYTES).unwrap();
-        });
-        assert_becomes_direct(&lab, "ping", || assert!(lab.ping("t1", "10.0.1.5")));
-        assert_becomes_direct(&lab, "ping by IPv6", || assert!(pings(&lab, "[fd01::5]:80")));
-        assert_trains_become_sound_probes(&lab);
-    }
-}
-
-/// Starts probes with trains of segments, which have offloads and are full of a task's bytes.
-fn assert_trains_become_sound_probes(lab: &Lab) {
-    for (from, to) in [("t1", "10.0.1.5:80"), ("t1", "[fd01::5]:80"), ("c", PUBLISHED)] {
-        let stream = inside(&lab.ns(from), move || TcpStream::connect(to).unwrap());
-        let capture = Capture::start(lab);
-        forget_paths(lab);
-        exchange(stream, BYTES).unwrap();
-        assert!(checked_steps(&capture.take()).contains(&DIRECT_ASK), "{to}");
+        assert_becomes_direct(&lab, "an IPv6 client", || call_in_bulk(&lab, "c", PUBLISHED6));
     }
 }
 
@@ -274,26 +263,46 @@ fn a_filter_between_the_hosts_keeps_traffic_in_the_tunnel() {
         // A path's pause has doubled three times when its first two probes have failed.
         let has_failed_twice = |path: &DirectPath| u32::from(path.retry_ms) >= 8 * DIRECT_RETRY_MS;
         wait_until(&lab, dropped, || {
-            lab.tcp("t1", "10.0.1.5:80", BYTES / 10).unwrap();
+            call_in_bulk(&lab, "t1", T3);
             lab.hosts.iter().all(|host| paths(host).iter().any(has_failed_twice))
         });
         let packets = capture.take();
         assert!(all_data_took(Way::Tunnel, &packets), "{dropped} on {ports:?}");
         assert!(checked_steps(&packets).contains(&DIRECT_OFFER), "{dropped} on {ports:?}");
     }
-    // The last filter drops only one port of TCP.
-    assert_becomes_direct(&lab, "UDP", || drop(lab.udp("t1", "10.0.1.5:80", 100).unwrap()));
+    // The last filter drops only one port.
+    lab.serve("t3", "0.0.0.0:81");
+    assert_becomes_direct(&lab, "port 81", || call_in_bulk(&lab, "t1", "10.0.1.5:81"));
 
     // Address translation passes the probes, but would send a task's packets elsewhere.
-    set_rule(&lab, &["p-h2"], "udp sport 80 udp dport set 5000");
+    set_rule(&lab, &["p-h2"], "tcp sport 80 tcp dport set 5000");
     forget_paths(&lab);
     let is_rewritten = |path: &DirectPath| path.result == DIRECT_REWRITTEN;
     let capture = Capture::start(&lab);
     wait_until(&lab, "rewritten probes", || {
-        lab.udp("t1", "10.0.1.5:80", 100).unwrap();
+        call_in_bulk(&lab, "t1", T3);
         lab.hosts.iter().all(|host| paths(host).iter().any(is_rewritten))
     });
     assert!(all_data_took(Way::Tunnel, &capture.take()));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_proof_ends_the_pause_after_lost_probes() {
+    let lab = direct_lab("dpause");
+    let failures = || lab.hosts[0].maps().get::<DirectPauses>(&1).unwrap().unwrap().failures;
+    let (ports, dropped) = FILTERS[0];
+    set_rule(&lab, ports, &format!("{dropped} drop"));
+    wait_until(&lab, "three lost probes", || {
+        call_in_bulk(&lab, "t1", T3);
+        failures() >= 3
+    });
+    set_rule(&lab, &[], "");
+    wait_until(&lab, "the end of the pause", || {
+        call_in_bulk(&lab, "t1", T3);
+        failures() == 0
+    });
+    assert!(paths(&lab.hosts[0]).iter().any(|path| path.valid_until_ns != 0));
 }
 
 /// Checks that both hosts find this result for each call, and that no frame with a task's address leaves either.
@@ -303,10 +312,9 @@ fn assert_refused(lab: &Lab, result: u8, calls: &[(&str, &str)]) {
         forget_paths(lab);
         let has_result = |host: &Host| paths(host).iter().any(|path| path.result == result);
         wait_until(lab, &format!("result {result} from {from} to {to}"), || {
-            lab.udp(from, to, 100).unwrap();
+            call_in_bulk(lab, from, to);
             lab.hosts.iter().all(has_result)
         });
-        lab.tcp(from, to, BYTES).unwrap();
     }
     let packets = capture.take();
     assert!(packets.iter().any(Packet::is_data), "the capture works");
@@ -344,7 +352,23 @@ fn no_address_of_a_task_leaves_unless_both_hosts_agree() {
     assert_refused(&lab, DIRECT_AMBIGUOUS, &ON_OVERLAY[..2]);
 
     run_in(&lab, "h1", &format!("ip route del {route}"));
-    assert_becomes_direct(&lab, "UDP", || drop(lab.udp("t1", "10.0.1.5:80", 100).unwrap()));
+    assert_becomes_direct(&lab, "the overlay", || call_in_bulk(&lab, "t1", T3));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_host_that_allows_only_private_addresses_refuses_other_probes() {
+    let lab = direct_lab("dpublic");
+    add_address(&lab, "c", "wan0", "fd20::50");
+    serve_at(&lab, 0, "wan0", "fd20::100");
+    let maps = lab.hosts[1].maps();
+    let node = maps.get::<Nodes>(&1).unwrap().unwrap();
+    maps.set::<Nodes>(&1, &Node { is_private_only: 1, ..node }).unwrap();
+    // The alias of an IPv6 client counts as public.
+    assert_refused(&lab, DIRECT_PUBLIC, &[("c", PUBLISHED6)]);
+    for (from, to) in ALL_CALLS {
+        assert_becomes_direct(&lab, to, || call_in_bulk(&lab, from, to));
+    }
 }
 
 #[test]
@@ -383,7 +407,7 @@ fn no_address_of_a_task_reaches_a_router() {
     run_in(&lab, "c", "sysctl -qw net.ipv4.conf.wan0.proxy_arp_pvlan=0");
     isolate("off");
     run_in(&lab, "h1", "ip route add default via 10.20.20.50");
-    assert_becomes_direct(&lab, "UDP", || drop(lab.udp("t1", "10.0.1.5:80", 100).unwrap()));
+    assert_becomes_direct(&lab, "the overlay", || call_in_bulk(&lab, "t1", T3));
 }
 
 /// The kernel moves a VLAN tag out of the frame before the program runs, which packet tests cannot imitate.

@@ -13,23 +13,22 @@ use swarmnet_ebpf::testing::TestFrame;
 use crate::bans::ban;
 use crate::encryption::encrypted;
 use crate::frame;
-use crate::ipv6::{between, packet6, run, with_prefix};
+use crate::ipv6::{between, run, with_prefix};
 use crate::world::*;
 
-const ICMP: u8 = 1;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
-const ICMP6: u8 = 58;
 const MTU: u32 = 1450;
 const NONCE: u32 = 0x1234_5678;
 const FOREVER: u64 = u64::MAX;
+const NS_PER_MS: u64 = 1_000_000;
 /// Addresses of the task `t`, and of the task on node 1.
 const HERE6: Ipv6Addr = Ipv6Addr::new(0xfd01, 0, 0, 0, 0, 0, 0, 3);
 const THERE6: Ipv6Addr = Ipv6Addr::new(0xfd01, 0, 0, 0, 0, 0, 0, 5);
 
 /// Returns a time that has passed for the coarse clock, too.
 fn a_second_ago() -> u64 {
-    now_ns() - 1_000_000_000
+    now_ns() - 1_000 * NS_PER_MS
 }
 
 /// Returns an address as the keys hold it, and their `is_ipv6`.
@@ -41,11 +40,11 @@ fn key_address(text: &str) -> (Be128, u8) {
 }
 
 /// Returns the key of a path to node 1.
-fn path_to(vni: u32, task: &str, proto: u8, port: u16) -> DirectKey {
+fn path_to(vni: u32, task: &str, port: u16) -> DirectKey {
     let (addr, is_ipv6) = key_address(task);
     let is_mesh = vni == VNI_MESH_FWD || vni == VNI_MESH_RET;
     let clients = if is_mesh { Be32::new([10, 20, 20, 0].into()) } else { Be32::default() };
-    DirectKey { addr, vni, node: 1, port: Be16::new(port), proto, is_ipv6, clients, pad: 0 }
+    DirectKey { addr, vni, node: 1, port: Be16::new(port), proto: TCP, is_ipv6, clients, pad: 0 }
 }
 
 fn proven_path() -> DirectPath {
@@ -81,6 +80,26 @@ impl World {
     fn prove(&self, key: DirectKey) {
         self.allow_direct(key.node.into(), UP);
         self.maps.set::<DirectPaths>(&key, &proven_path()).unwrap();
+        self.maps.set::<DirectUntil>(&0, &FOREVER).unwrap();
+    }
+
+    fn allow_only_private_addresses(&self) {
+        let node = self.maps.get::<Nodes>(&1).unwrap().unwrap();
+        self.maps.set::<Nodes>(&1, &Node { is_private_only: 1, ..node }).unwrap();
+    }
+
+    fn path(&self, key: &DirectKey) -> DirectPath {
+        self.maps.get::<DirectPaths>(key).unwrap().unwrap()
+    }
+
+    /// Returns the pause of node 1.
+    fn pause(&self) -> DirectPause {
+        self.maps.get::<DirectPauses>(&1).unwrap().unwrap()
+    }
+
+    fn set_pause(&self, until_ns: u64, failures: u16) {
+        let pause = DirectPause { until_ns, addr: ip("10.20.20.110"), nonce: 0, failures };
+        self.maps.set::<DirectPauses>(&1, &pause).unwrap();
     }
 
     fn expect_frames(&self, key: DirectSenderKey, sender: DirectSender) {
@@ -95,37 +114,51 @@ impl World {
     }
 }
 
-/// Returns a node with proven paths to the task 10.0.1.5: port 80, high ports of TCP, and ping.
+/// Returns a node with proven paths to the task 10.0.1.5: port 80 and high ports.
 fn with_paths() -> World {
     let world = World::identified();
-    for (proto, port) in [(TCP, 80), (UDP, 80), (TCP, 0), (ICMP, 0)] {
-        world.prove(path_to(OVERLAY, "10.0.1.5", proto, port));
+    for port in [80, 0] {
+        world.prove(path_to(OVERLAY, "10.0.1.5", port));
     }
     world
 }
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn a_proven_path_carries_packets_without_the_tunnel() {
+fn a_proven_path_carries_segments_without_the_tunnel() {
     let world = with_paths();
     world.vip_to(&[42]);
     world.check(
         "
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 A => direct 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:80 A
-        b: tcp 10.0.1.4:4001 > 10.0.1.5:80 FA => direct 1 vni 4096: tcp 10.0.1.4:4001 > 10.0.1.5:80 FA
-        t: tcp 10.0.1.3:80 > 10.0.1.5:4000 A => direct 1 vni 4096: tcp 10.0.1.3:80 > 10.0.1.5:4000 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A => direct 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        b: tcp 10.0.1.4:40001 > 10.0.1.5:80 FA => direct 1 vni 4096: tcp 10.0.1.4:40001 > 10.0.1.5:80 FA
+        t: tcp 10.0.1.3:80 > 10.0.1.5:40000 A => direct 1 vni 4096: tcp 10.0.1.3:80 > 10.0.1.5:40000 A
         t: tcp 10.0.1.3:50000 > 10.0.1.5:32768 A => direct 1 vni 4096: tcp 10.0.1.3:50000 > 10.0.1.5:32768 A
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 len=0 => direct 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 len=1422 => direct 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 ttl=2 => direct 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80 ttl=2
-        t: echo 10.0.1.3 > 10.0.1.5 id=9 => direct 1 vni 4096: echo 10.0.1.3 > 10.0.1.5 id=9
-        t: reply 10.0.1.3 > 10.0.1.5 id=9 => direct 1 vni 4096: reply 10.0.1.3 > 10.0.1.5 id=9
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 A len=3000 gso=1410 => direct 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:80 A
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 len=3000 gso=1422 => direct 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A len=1410 => direct 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A ttl=2 => direct 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A ttl=2
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A len=3000 gso=1410 => direct 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
         # a VIP uses the path of its backend
-        t: udp 10.0.1.3:4002 > 10.0.1.2:80 => direct 1 vni 4096: udp 10.0.1.3:4002 > 10.0.1.5:80
-        t: tcp 10.0.1.3:4002 > 10.0.1.2:80 S => node 1 vni 4096: tcp 10.0.1.3:4002 > 10.0.1.5:80 S
-        t: tcp 10.0.1.3:4002 > 10.0.1.2:80 A => direct 1 vni 4096: tcp 10.0.1.3:4002 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40002 > 10.0.1.2:80 S => node 1 vni 4096: tcp 10.0.1.3:40002 > 10.0.1.5:80 S
+        t: tcp 10.0.1.3:40002 > 10.0.1.2:80 A => direct 1 vni 4096: tcp 10.0.1.3:40002 > 10.0.1.5:80 A
+        ",
+    );
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_low_or_equal_client_port_stays_in_the_tunnel() {
+    let world = with_paths();
+    world.prove(path_to(VNI_MESH_RET, "172.31.0.4", 80));
+    world.check(
+        "
+        t: tcp 10.0.1.3:32768 > 10.0.1.5:80 A => direct 1 vni 4096: tcp 10.0.1.3:32768 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:32767 > 10.0.1.5:80 A => node 1 vni 4096: tcp 10.0.1.3:32767 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:80 > 10.0.1.5:32767 A => node 1 vni 4096: tcp 10.0.1.3:80 > 10.0.1.5:32767 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:40000 A => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:40000 A
+        # the replies to a client behind NAT
+        net 1 1: tcp 10.20.20.60:20000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.60:20000 > 172.31.0.4:80 S
+        bg: tcp 172.31.0.4:80 > 10.20.20.60:20000 SA => node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.60:20000 SA
+        bg: tcp 172.31.0.4:80 > 10.20.20.60:20000 A => node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.60:20000 A
         ",
     );
 }
@@ -141,26 +174,25 @@ fn ipv6_has_paths_of_its_own() {
         frame[..12] == proven_path().macs
     };
     let ends = [HERE6, THERE6];
-    let datagram = between(ends, 64, "udp 4000 > 80 len=1402");
-    world.prove(path_to(OVERLAY, "10.0.1.5", UDP, 80));
-    assert!(!is_direct(&datagram), "by the path of its twin");
+    let segment = between(ends, 64, "tcp 40000 > 80 A len=1390");
+    world.prove(path_to(OVERLAY, "10.0.1.5", 80));
+    assert!(!is_direct(&segment), "by the path of its twin");
 
-    for (proto, port) in [(TCP, 80), (UDP, 80), (ICMP, 0)] {
-        world.prove(path_to(OVERLAY, "fd01::5", proto, port));
-    }
-    assert!(is_direct(&datagram));
-    assert!(is_direct(&between(ends, 64, "tcp 4000 > 80 A")));
-    assert!(is_direct(&packet6(ends, 64, ICMP6, &[128, 0, 0, 0, 0, 7, 0, 1])));
-    assert!(!is_direct(&between(ends, 64, "tcp 4000 > 80 S")));
-    assert!(!is_direct(&between(ends, 1, "udp 4000 > 80")));
-    let first_fragment = [&[UDP, 0, 0, 1, 0, 0, 0, 7], &datagram[40..56]].concat();
-    let header = [&[0x60, 0, 0, 0, 0, 24, 44, 64], &datagram[8..40]].concat();
+    world.prove(path_to(OVERLAY, "fd01::5", 80));
+    world.allow_only_private_addresses();
+    assert!(is_direct(&segment));
+    assert!(!is_direct(&between(ends, 64, "udp 40000 > 80")));
+    assert!(!is_direct(&between(ends, 64, "tcp 40000 > 80 S")));
+    assert!(!is_direct(&between(ends, 1, "tcp 40000 > 80 A")));
+    let first_fragment = [&[TCP, 0, 0, 1, 0, 0, 0, 7], &segment[40..64]].concat();
+    let header = [&[0x60, 0, 0, 0, 0, 32, 44, 64], &segment[8..40]].concat();
     assert!(!is_direct(&[header, first_fragment].concat()));
 
-    let to_vip = between([HERE6, "fd01::2".parse().unwrap()], 64, "udp 4001 > 80");
-    let to_backend = between(ends, 64, "udp 4001 > 80");
+    let to_vip = |text: &str| between([HERE6, "fd01::2".parse().unwrap()], 64, text);
+    run(&world, "t", &to_vip("tcp 40001 > 80 S")).unwrap();
+    let to_backend = between(ends, 64, "tcp 40001 > 80 A");
     let expected = [&proven_path().macs[..], &[0x86, 0xdd], &to_backend].concat();
-    assert_eq!(run(&world, "t", &to_vip), Ok(expected));
+    assert_eq!(run(&world, "t", &to_vip("tcp 40001 > 80 A")), Ok(expected));
 }
 
 #[test]
@@ -168,50 +200,75 @@ fn ipv6_has_paths_of_its_own() {
 fn an_entry_node_exchanges_the_packets_of_its_clients_directly() {
     let world = World::new();
     world.mesh_to(&[52]);
-    world.prove(path_to(VNI_MESH_FWD, "172.31.0.8", TCP, 80));
+    world.prove(path_to(VNI_MESH_FWD, "172.31.0.8", 80));
     let replies = DirectSenderKey { is_source: 1, ..frames_for("172.31.0.8") };
     world.expect_frames(replies, sender_in(VNI_MESH_RET));
     world.check(
         "
-        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => node 1 vni 1: tcp 10.20.20.50:4000 > 172.31.0.8:80 S ttl=63
-        net 1 2: tcp 172.31.0.8:80 > 10.20.20.50:4000 SA => out up: tcp 10.20.20.100:30000 > 10.20.20.50:4000 SA ttl=63
-        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 A => direct 1 vni 1: tcp 10.20.20.50:4000 > 172.31.0.8:80 A ttl=63
-        direct 1: tcp 172.31.0.8:80 > 10.20.20.50:4000 A => out up: tcp 10.20.20.100:30000 > 10.20.20.50:4000 A ttl=63
-        direct 1: tcp 172.31.0.8:80 > 10.20.20.50:4001 A => drop CT_INVALID
+        up: tcp 10.20.20.50:40000 > 10.20.20.100:30000 S => node 1 vni 1: tcp 10.20.20.50:40000 > 172.31.0.8:80 S ttl=63
+        net 1 2: tcp 172.31.0.8:80 > 10.20.20.50:40000 SA => out up: tcp 10.20.20.100:30000 > 10.20.20.50:40000 SA ttl=63
+        up: tcp 10.20.20.50:40000 > 10.20.20.100:30000 A => direct 1 vni 1: tcp 10.20.20.50:40000 > 172.31.0.8:80 A ttl=63
+        direct 1: tcp 172.31.0.8:80 > 10.20.20.50:40000 A => out up: tcp 10.20.20.100:30000 > 10.20.20.50:40000 A ttl=63
+        direct 1: tcp 172.31.0.8:80 > 10.20.20.50:40001 A => drop CT_INVALID
         # the last hop would look like a probe
-        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 A ttl=2 => node 1 vni 1: tcp 10.20.20.50:4000 > 172.31.0.8:80 A ttl=1
-        # the probe had an address of 10.20.20.0/24
-        up: tcp 10.20.21.50:4000 > 10.20.20.100:30000 S => node 1 vni 1: tcp 10.20.21.50:4000 > 172.31.0.8:80 S ttl=63
-        up: tcp 10.20.21.50:4000 > 10.20.20.100:30000 A => node 1 vni 1: tcp 10.20.21.50:4000 > 172.31.0.8:80 A ttl=63
-        up: tcp 198.51.100.7:4000 > 10.20.20.100:30000 S => node 1 vni 1: tcp 198.51.100.7:4000 > 172.31.0.8:80 S ttl=63
-        up: tcp 198.51.100.7:4000 > 10.20.20.100:30000 A => node 1 vni 1: tcp 198.51.100.7:4000 > 172.31.0.8:80 A ttl=63
+        up: tcp 10.20.20.50:40000 > 10.20.20.100:30000 A ttl=2 => node 1 vni 1: tcp 10.20.20.50:40000 > 172.31.0.8:80 A ttl=1
         ",
     );
-    world.prove(DirectKey {
-        clients: Be32::default(),
-        ..path_to(VNI_MESH_FWD, "172.31.0.8", TCP, 80)
-    });
-    world.check(
-        "up: tcp 198.51.100.7:4000 > 10.20.20.100:30000 A => direct 1 vni 1: tcp 198.51.100.7:4000 > 172.31.0.8:80 A ttl=63",
-    );
+    // The probe had an address of 10.20.20.0/24.
+    assert!(!client_goes_directly(&world, "10.20.21.50:40000"));
+    assert!(!client_goes_directly(&world, "198.51.100.7:40000"));
+}
+
+/// Connects a client to the published port; returns true if its second segment leaves directly.
+fn client_goes_directly(world: &World, client: &str) -> bool {
+    world.step(&format!("up: tcp {client} > 10.20.20.100:30000 S"));
+    let result = world.step(&format!("up: tcp {client} > 10.20.20.100:30000 A"));
+    let (way, rest) = result.split_once(' ').unwrap();
+    assert_eq!(rest, format!("1 vni 1: tcp {client} > 172.31.0.8:80 A ttl=63"));
+    way == "direct"
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn the_default_keeps_public_addresses_off_the_segment() {
+    let world = World::new();
+    world.mesh_to(&[52]);
+    let key = path_to(VNI_MESH_FWD, "172.31.0.8", 80);
+    world.prove(key);
+    // Public clients and those of VPNs share this path.
+    world.prove(DirectKey { clients: Be32::default(), ..key });
+    assert!(client_goes_directly(&world, "198.51.100.7:40000"));
+
+    world.allow_only_private_addresses();
+    for (client, is_direct) in [
+        ("10.20.20.50", true),
+        ("100.64.0.9", true),
+        ("100.127.0.9", true),
+        ("100.128.0.9", false),
+        ("172.32.0.9", false),
+        ("192.0.2.9", false),
+        ("198.51.100.7", false),
+    ] {
+        assert_eq!(client_goes_directly(&world, &format!("{client}:40001")), is_direct, "{client}");
+    }
 }
 
 #[test]
 #[ignore = "needs root; run by make test"]
 fn a_published_task_is_reached_and_answers_directly() {
     let world = World::new();
-    world.prove(path_to(VNI_MESH_RET, "172.31.0.4", UDP, 80));
+    world.prove(path_to(VNI_MESH_RET, "172.31.0.4", 80));
     world.expect_frames(frames_for("172.31.0.4"), sender_in(VNI_MESH_FWD));
     world.check(
         "
-        direct 1: udp 10.20.20.60:4000 > 172.31.0.4:80 => peer bg: udp 10.20.20.60:4000 > 172.31.0.4:80
-        bg: udp 172.31.0.4:80 > 10.20.20.60:4000 => direct 1 vni 2: udp 172.31.0.4:80 > 10.20.20.60:4000
-        # the server's port need not be the lower one
-        direct 1: udp 10.20.20.60:53 > 172.31.0.4:80 => peer bg: udp 10.20.20.60:53 > 172.31.0.4:80
-        bg: udp 172.31.0.4:80 > 10.20.20.60:53 => direct 1 vni 2: udp 172.31.0.4:80 > 10.20.20.60:53
+        net 1 1: tcp 10.20.20.60:40000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.60:40000 > 172.31.0.4:80 S
+        bg: tcp 172.31.0.4:80 > 10.20.20.60:40000 SA => node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.60:40000 SA
+        direct 1: tcp 10.20.20.60:40000 > 172.31.0.4:80 A => peer bg: tcp 10.20.20.60:40000 > 172.31.0.4:80 A
+        bg: tcp 172.31.0.4:80 > 10.20.20.60:40000 A => direct 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.60:40000 A
         # another entry node
-        net 2 1: udp 10.20.20.61:4000 > 172.31.0.4:80 => peer bg: udp 10.20.20.61:4000 > 172.31.0.4:80
-        bg: udp 172.31.0.4:80 > 10.20.20.61:4000 => node 2 vni 2: udp 172.31.0.4:80 > 10.20.20.61:4000
+        net 2 1: tcp 10.20.20.61:40000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.61:40000 > 172.31.0.4:80 S
+        bg: tcp 172.31.0.4:80 > 10.20.20.61:40000 SA => node 2 vni 2: tcp 172.31.0.4:80 > 10.20.20.61:40000 SA
+        bg: tcp 172.31.0.4:80 > 10.20.20.61:40000 A => node 2 vni 2: tcp 172.31.0.4:80 > 10.20.20.61:40000 A
         ",
     );
 }
@@ -220,33 +277,34 @@ fn a_published_task_is_reached_and_answers_directly() {
 #[ignore = "needs root; run by make test"]
 fn packets_that_no_probe_stands_for_stay_in_the_tunnel() {
     let world = with_paths();
+    // swarmnet 0.5 leaves such paths in an upgrade.
+    world.prove(DirectKey { proto: UDP, ..path_to(OVERLAY, "10.0.1.5", 80) });
     world.ep(OVERLAY, "10.0.1.6", EP_REMOTE, 1, 0);
     world.ep(OTHER, "10.0.1.5", EP_REMOTE, 1, 0);
     world.check(
         "
         # another task, network, port or protocol
-        t: udp 10.0.1.3:4000 > 10.0.1.6:80 => node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.6:80
-        t2: udp 10.0.1.3:4000 > 10.0.1.5:80 => node 1 vni 4097: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:81 A => node 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:81 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.6:80 A => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.6:80 A
+        t2: tcp 10.0.1.3:40000 > 10.0.1.5:80 A => node 1 vni 4097: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:81 A => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:81 A
         t: tcp 10.0.1.3:50000 > 10.0.1.5:32767 A => node 1 vni 4096: tcp 10.0.1.3:50000 > 10.0.1.5:32767 A
-        t: udp 10.0.1.3:50000 > 10.0.1.5:40000 => node 1 vni 4096: udp 10.0.1.3:50000 > 10.0.1.5:40000
-        t: sctp 10.0.1.3:4000 > 10.0.1.5:80 => node 1 vni 4096: sctp 10.0.1.3:4000 > 10.0.1.5:80
-        t: unreach 10.0.1.3 > 10.0.1.5 about (udp 10.0.1.5:4000 > 10.0.1.3:80) => node 1 vni 4096: unreach 10.0.1.3 > 10.0.1.5 about (udp 10.0.1.5:4000 > 10.0.1.3:80)
+        t: udp 10.0.1.3:40000 > 10.0.1.5:80 => node 1 vni 4096: udp 10.0.1.3:40000 > 10.0.1.5:80
+        t: echo 10.0.1.3 > 10.0.1.5 id=9 => node 1 vni 4096: echo 10.0.1.3 > 10.0.1.5 id=9
+        t: sctp 10.0.1.3:40000 > 10.0.1.5:80 => node 1 vni 4096: sctp 10.0.1.3:40000 > 10.0.1.5:80
+        t: unreach 10.0.1.3 > 10.0.1.5 about (tcp 10.0.1.5:40000 > 10.0.1.3:80) => node 1 vni 4096: unreach 10.0.1.3 > 10.0.1.5 about (tcp 10.0.1.5:40000 > 10.0.1.3:80)
         # the handshake
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 S => node 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:80 S
-        t: tcp 10.0.1.3:80 > 10.0.1.5:4000 SA => node 1 vni 4096: tcp 10.0.1.3:80 > 10.0.1.5:4000 SA
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 S => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 S
+        t: tcp 10.0.1.3:80 > 10.0.1.5:40000 SA => node 1 vni 4096: tcp 10.0.1.3:80 > 10.0.1.5:40000 SA
         # the TTL of probes
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 ttl=1 => node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80 ttl=1
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 ttl=0 => node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80 ttl=0
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A ttl=1 => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A ttl=1
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A ttl=0 => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A ttl=0
         # fragments and options
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 frag=first => node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 frag=last => node 1 vni 4096: later 10.0.1.3 > 10.0.1.5
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 opts => node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A frag=first => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 frag=last => node 1 vni 4096: later 10.0.1.3 > 10.0.1.5
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A opts => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
         # longer than a probe
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 len=1423 => node 1 vni 4096 [OUTER_FRAG]: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 len=3000 gso=1423 => node 1 vni 4096 [OUTER_FRAG]: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 A len=3000 tcpopts=1,1,1,1 gso=1407 => node 1 vni 4096 [OUTER_FRAG]: tcp 10.0.1.3:4000 > 10.0.1.5:80 A
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 len=1423 df => out t [TOO_BIG]: needfrag 10.0.1.5 > 10.0.1.3 mtu=1450 about (udp 10.0.1.3:4000 > 10.0.1.5:80)
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A len=1411 => node 1 vni 4096 [OUTER_FRAG]: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A len=3000 tcpopts=1,1,1,1 gso=1407 => node 1 vni 4096 [OUTER_FRAG]: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
         ",
     );
     // A probe has at most 9,216 bytes, whatever the tunnel carries.
@@ -254,19 +312,21 @@ fn packets_that_no_probe_stands_for_stay_in_the_tunnel() {
     world.maps.set::<Nodes>(&1, &Node { mtu: 65_000, ..node }).unwrap();
     world.check(
         "
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 A gso=9176 => direct 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:80 A
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 A gso=9177 => node 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A gso=9176 => direct 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A gso=9177 => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
         ",
     );
 }
 
-const DATAGRAM: &str = "udp 10.0.1.3:4000 > 10.0.1.5:80";
+const SEGMENT: &str = "tcp 10.0.1.3:40000 > 10.0.1.5:80 A";
+/// Options that make a segment bulk data. A test run has a lower threshold than real traffic.
+const BULK: &str = "len=3000 gso=1410";
 
-/// Sends `DATAGRAM`; returns true if it leaves directly, and false if it takes the tunnel.
+/// Sends `SEGMENT` as bulk data; returns true if it leaves directly, and false if it takes the tunnel.
 fn leaves_directly(world: &World) -> bool {
-    let result = world.step(&format!("t: {DATAGRAM}"));
+    let result = world.step(&format!("t: {SEGMENT} {BULK}"));
     let (way, rest) = result.split_once(' ').unwrap();
-    assert_eq!(rest, format!("1 vni 4096: {DATAGRAM}"));
+    assert_eq!(rest, format!("1 vni 4096: {SEGMENT}"));
     way == "direct"
 }
 
@@ -274,7 +334,7 @@ fn leaves_directly(world: &World) -> bool {
 #[ignore = "needs root; run by make test"]
 fn a_path_counts_only_while_it_is_proven_and_allowed() {
     let world = with_paths();
-    let key = path_to(OVERLAY, "10.0.1.5", UDP, 80);
+    let key = path_to(OVERLAY, "10.0.1.5", 80);
     let proven = proven_path();
     for (state, path) in [
         ("expired", DirectPath { valid_until_ns: a_second_ago(), ..proven }),
@@ -292,22 +352,78 @@ fn a_path_counts_only_while_it_is_proven_and_allowed() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn packets_start_probes_with_growing_pauses_unless_direct_routing_is_off() {
+fn only_bulk_data_starts_or_renews_a_probe() {
     let world = World::new();
+    assert!(!leaves_directly(&world));
+    assert_eq!(world.maps.keys::<DirectPaths>().unwrap(), [], "direct routing is off");
+
+    let key = path_to(OVERLAY, "10.0.1.5", 80);
+    let send_other_traffic = || {
+        world.step(&format!("t: {SEGMENT} len=1410"));
+        world.step(&format!("t: {SEGMENT} len=1500 gso=1410"));
+        world.step(&format!("t: tcp 10.0.1.3:20000 > 10.0.1.5:80 A {BULK}"));
+        world.step(&format!("t: udp 10.0.1.3:40000 > 10.0.1.5:80 {BULK}"));
+    };
+    world.prove(key);
+    world.maps.delete::<DirectPaths>(&key).unwrap();
+    send_other_traffic();
+    assert_eq!(world.maps.keys::<DirectPaths>().unwrap(), []);
+    assert!(!leaves_directly(&world));
+    assert_eq!(world.maps.keys::<DirectPaths>().unwrap(), [key]);
+
+    let due = DirectPath { next_probe_ns: 0, ..proven_path() };
+    world.maps.set::<DirectPaths>(&key, &due).unwrap();
+    send_other_traffic();
+    assert_eq!(world.path(&key), due);
+    assert!(leaves_directly(&world));
+    assert_ne!(world.path(&key).next_probe_ns, 0);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn unanswered_probes_lengthen_the_pauses_of_the_path_and_of_the_pair() {
+    let world = World::new();
+    world.allow_direct(1, UP);
+    let key = path_to(OVERLAY, "10.0.1.5", 80);
+    let doubling_ms = [50, 100, 200, 400];
+    let later_ms = [1_600, 6_400, 25_600, 102_400, 409_600, 1_638_400];
+    let longest_ms = [u64::from(DIRECT_PAUSE_MAX_MS); 4];
+    let mut retries_ms = Vec::new();
+    for pause_ms in doubling_ms.into_iter().chain(later_ms).chain(longest_ms) {
+        let earliest_ns = a_second_ago();
+        assert!(!leaves_directly(&world));
+        let pause = world.pause();
+        let began_ns = pause.until_ns - pause_ms * NS_PER_MS;
+        assert!((earliest_ns..=now_ns()).contains(&began_ns), "{pause_ms} ms: {pause:?}");
+        world.set_pause(0, pause.failures);
+        let path = world.path(&key);
+        retries_ms.push(path.retry_ms);
+        world.maps.set::<DirectPaths>(&key, &DirectPath { next_probe_ns: 0, ..path }).unwrap();
+    }
+    assert_eq!(retries_ms[..8], [100, 200, 400, 800, 1600, 3200, 3200, 3200]);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_pause_holds_only_for_invalid_paths_and_only_for_its_node() {
+    let world = World::new();
+    let key = path_to(OVERLAY, "10.0.1.5", 80);
+    world.allow_direct(1, UP);
+    world.set_pause(FOREVER, 9);
+    let paused = world.pause();
     assert!(!leaves_directly(&world));
     assert_eq!(world.maps.keys::<DirectPaths>().unwrap(), []);
 
-    world.allow_direct(1, UP);
-    let key = path_to(OVERLAY, "10.0.1.5", UDP, 80);
-    let mut pauses = Vec::new();
-    for _ in 0..8 {
-        assert!(!leaves_directly(&world));
-        let path = world.maps.get::<DirectPaths>(&key).unwrap().unwrap();
-        assert_ne!(path.next_probe_ns, 0);
-        pauses.push(path.retry_ms);
-        world.maps.set::<DirectPaths>(&key, &DirectPath { next_probe_ns: 0, ..path }).unwrap();
-    }
-    assert_eq!(pauses, [100, 200, 400, 800, 1600, 3200, 3200, 3200]);
+    world.maps.set::<DirectPaths>(&key, &DirectPath { next_probe_ns: 0, ..proven_path() }).unwrap();
+    assert!(leaves_directly(&world));
+    assert_ne!(world.path(&key).next_probe_ns, 0, "a valid path is renewed");
+    assert_eq!(world.pause(), paused);
+
+    world.maps.delete::<DirectPaths>(&key).unwrap();
+    let of_former_node = DirectPause { addr: ip("10.20.20.99"), ..paused };
+    world.maps.set::<DirectPauses>(&1, &of_former_node).unwrap();
+    assert!(!leaves_directly(&world));
+    assert_eq!((world.pause().addr, world.pause().failures), (paused.addr, 1));
 }
 
 #[test]
@@ -319,20 +435,19 @@ fn frames_with_a_tag_or_with_hops_stay_in_the_tunnel() {
     world.maps.set::<Eps>(&key, &Ep { has_policy: 1, ..remote }).unwrap();
     world.check(
         "
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 => node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
-        t: echo 10.0.1.3 > 10.0.1.5 id=9 => node 1 vni 4096: echo 10.0.1.3 > 10.0.1.5 id=9
         # only the SYN of a connection has a tag
-        t: tcp 10.0.1.3:4000 > 10.0.1.5:80 A => direct 1 vni 4096: tcp 10.0.1.3:4000 > 10.0.1.5:80 A
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 S => node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 S
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A => direct 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
         ",
     );
     world.maps.set::<Eps>(&key, &remote).unwrap();
     world.iface(B, OVERLAY, "10.0.1.4", 2, IFACE_ROUTER);
-    world.prove(path_to(OVERLAY, "192.0.2.1", UDP, 80));
+    world.prove(path_to(OVERLAY, "192.0.2.1", 80));
     world.check(
         "
-        b: udp 10.0.1.4:4000 > 10.0.1.5:80 => node 1 vni 4096: udp 10.0.1.4:4000 > 10.0.1.5:80
-        b: udp 192.0.2.1:4000 > 10.0.1.5:80 => node 1 vni 4096: udp 192.0.2.1:4000 > 10.0.1.5:80
-        t via 10.0.1.5: udp 10.0.1.3:4000 > 192.0.2.1:80 => node 1 vni 4096: udp 10.0.1.3:4000 > 192.0.2.1:80
+        b: tcp 10.0.1.4:40000 > 10.0.1.5:80 A => node 1 vni 4096: tcp 10.0.1.4:40000 > 10.0.1.5:80 A
+        b: tcp 192.0.2.1:40000 > 10.0.1.5:80 A => node 1 vni 4096: tcp 192.0.2.1:40000 > 10.0.1.5:80 A
+        t via 10.0.1.5: tcp 10.0.1.3:40000 > 192.0.2.1:80 A => node 1 vni 4096: tcp 10.0.1.3:40000 > 192.0.2.1:80 A
         ",
     );
 }
@@ -342,15 +457,16 @@ fn frames_with_a_tag_or_with_hops_stay_in_the_tunnel() {
 fn an_encrypted_network_is_never_direct() {
     let world = encrypted();
     for node in [1, 1 | NODE_ENCRYPTED as u16] {
-        world.prove(DirectKey { node, ..path_to(OVERLAY, "10.0.1.5", UDP, 80) });
-        world.prove(DirectKey { node, ..path_to(VNI_MESH_FWD, "172.31.0.8", UDP, 80) });
+        world.prove(DirectKey { node, ..path_to(OVERLAY, "10.0.1.5", 80) });
+        world.prove(DirectKey { node, ..path_to(VNI_MESH_FWD, "172.31.0.8", 80) });
     }
     world.expect_frames(frames_for("10.0.1.3"), sender_in(OVERLAY));
     world.expect_frames(frames_for("172.31.0.4"), sender_in(VNI_MESH_FWD));
     world.check(
         "
-        t: udp 10.0.1.3:4000 > 10.0.1.5:80 => encrypted node 1 vni 4096: udp 10.0.1.3:4000 > 10.0.1.5:80
-        up: udp 10.20.20.50:4000 > 10.20.20.100:30000 => encrypted node 1 vni 1: udp 10.20.20.50:4000 > 172.31.0.8:80 ttl=63
+        t: tcp 10.0.1.3:40000 > 10.0.1.5:80 A => encrypted node 1 vni 4096: tcp 10.0.1.3:40000 > 10.0.1.5:80 A
+        up: tcp 10.20.20.50:40000 > 10.20.20.100:30000 S => encrypted node 1 vni 1: tcp 10.20.20.50:40000 > 172.31.0.8:80 S ttl=63
+        up: tcp 10.20.20.50:40000 > 10.20.20.100:30000 A => encrypted node 1 vni 1: tcp 10.20.20.50:40000 > 172.31.0.8:80 A ttl=63
         direct 1: udp 10.0.1.5:80 > 10.0.1.3:4000 => drop ENCRYPT_REQUIRED
         direct 1: udp 10.20.20.50:4000 > 172.31.0.4:80 => drop ENCRYPT_REQUIRED
         ",
@@ -505,20 +621,28 @@ fn a_frame_with_the_ttl_of_probes_reaches_no_task() {
     assert_eq!(result, "drop VTEP_VNI", "it has no message");
 }
 
-/// Returns the step of a probe that node 1 sends for the path of `DATAGRAM`.
-fn probe_of_node_1(step: u8, nonce: u32) -> Vec<u8> {
+/// Headers of node 1's probes for the path of `SEGMENT`, with room for the message.
+const PROBE: &str = "tcp 10.0.1.5:80 > 10.0.1.3:61001 A ttl=1 len=52";
+
+/// Returns a step of a probe of node 1; `result` counts only in a refusal.
+fn probe_of_node_1(headers: &str, step: u8, nonce: u32, result: u8) -> Vec<u8> {
     const MESSAGE_AT: usize = 20 + 24;
     let message = DirectProbe {
         vni: OVERLAY,
         nonce,
         magic: ETH_PROBE,
         step,
-        result: DIRECT_GATEWAY,
+        result,
         ..DirectProbe::default()
     };
-    let mut packet = frame::packet("udp 10.0.1.5:80 > 10.0.1.3:61001 ttl=1 len=64 zerosum");
+    let mut packet = frame::packet(headers);
     packet[MESSAGE_AT..].copy_from_slice(message.as_bytes());
     packet
+}
+
+fn refuse(world: &World, nonce: u32, result: u8) {
+    let refusal = probe_of_node_1(PROBE, DIRECT_REFUSE, nonce, result);
+    assert_eq!(run(world, "net 1 3", &refusal).unwrap_err(), "drop ");
 }
 
 #[test]
@@ -534,12 +658,54 @@ fn only_a_refusal_of_the_right_node_with_the_right_nonce_ends_a_path() {
         ("net 1 3", DIRECT_OFFER, NONCE, "drop "),
         ("net 1 3", DIRECT_CONFIRM, NONCE, "drop "),
     ] {
-        assert_eq!(run(&world, place, &probe_of_node_1(step, nonce)).unwrap_err(), verdict);
+        let probe = probe_of_node_1(PROBE, step, nonce, DIRECT_GATEWAY);
+        assert_eq!(run(&world, place, &probe).unwrap_err(), verdict);
         assert!(leaves_directly(&world), "step {step} from {place}");
     }
-    run(&world, "net 1 3", &probe_of_node_1(DIRECT_REFUSE, NONCE)).unwrap_err();
+    refuse(&world, NONCE, DIRECT_GATEWAY);
     assert!(!leaves_directly(&world));
-    let key = path_to(OVERLAY, "10.0.1.5", UDP, 80);
-    let path = world.maps.get::<DirectPaths>(&key).unwrap().unwrap();
+    let path = world.path(&path_to(OVERLAY, "10.0.1.5", 80));
     assert_eq!((path.result, path.is_remote_result), (DIRECT_GATEWAY, 1));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_refusal_before_any_direct_frame_delays_no_other_path() {
+    let world = World::new();
+    world.allow_direct(1, UP);
+    let key = path_to(OVERLAY, "10.0.1.5", 80);
+    let unproven = DirectPath { nonce: NONCE, retry_ms: 3_200, ..DirectPath::default() };
+    for (result, is_paused, failures) in [
+        (DIRECT_REWRITTEN, true, 6),
+        (DIRECT_AMBIGUOUS, false, 5),
+        (DIRECT_PUBLIC, false, 5),
+        (DIRECT_OTHER_SEGMENT, false, 0),
+        (DIRECT_NO_NEIGHBOR, false, 0),
+    ] {
+        world.set_pause(0, 5);
+        world.maps.set::<DirectPaths>(&key, &unproven).unwrap();
+        assert!(!leaves_directly(&world));
+        refuse(&world, NONCE, result);
+        let pause = world.pause();
+        assert_eq!((pause.until_ns != 0, pause.failures), (is_paused, failures), "{result}");
+    }
+    assert!(world.path(&key).next_probe_ns <= now_ns(), "a neighbour is soon resolved");
+
+    world.set_pause(FOREVER, 5);
+    refuse(&world, NONCE, DIRECT_AMBIGUOUS);
+    assert_eq!(world.pause().until_ns, FOREVER, "another path has the turn");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn probes_for_udp_and_ping_are_ignored_and_count_as_no_drop() {
+    let world = World::new();
+    world.allow_direct(1, UP);
+    for headers in
+        ["udp 10.0.1.5:80 > 10.0.1.3:61001 ttl=1 len=64", "reply 10.0.1.5 > 10.0.1.3 ttl=1 len=64"]
+    {
+        let probe = probe_of_node_1(headers, DIRECT_ASK, NONCE, 0);
+        assert_eq!(run(&world, "net 1 3", &probe).unwrap_err(), "drop ", "{headers}");
+    }
+    assert_eq!(world.maps.keys::<DirectPaths>().unwrap(), []);
 }

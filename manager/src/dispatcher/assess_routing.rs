@@ -1,4 +1,4 @@
-//! Pure: adds the way of each path, direct or VXLAN, to the result of the connectivity test.
+//! Pure: adds the way of each path, direct, VXLAN or WireGuard, to the result of the connectivity test.
 
 use std::collections::BTreeMap;
 
@@ -6,22 +6,28 @@ use swarmnet_model::diagnostics::connectivity::{NodeTested, ProbeReport};
 use swarmnet_model::diagnostics::routing::{
     Cause, Exception, ExceptionFound, Obstacle, PathRouting, Routing, RoutingFound,
 };
+use swarmnet_model::network::direct_routing::DirectRoutingMode;
 use swarmnet_model::{NodeId, Tables};
 
-/// Returns the way from one node to another; `None` while direct routing is off.
+/// Returns the way from one node to another. `is_encrypted`: all traffic of this path is encrypted.
 pub(super) fn routing(
     tables: &Tables,
     found: &BTreeMap<NodeId, ProbeReport>,
     from: &NodeTested,
     to: &NodeTested,
-) -> Option<PathRouting> {
-    if tables.swarm_options().direct_routing != Some(true) {
-        return None;
-    }
+    is_encrypted: bool,
+) -> PathRouting {
     let explained = |obstacle| Routing::new(obstacle, &from.hostname, &to.hostname);
     let Some(path) = found_between(found, from, to) else {
-        let routing = explained(Some(Obstacle::local(Cause::Untested)));
-        return Some(PathRouting { routing, exceptions: Vec::new(), unlisted: 0 });
+        let cause = if is_encrypted {
+            Cause::Encrypted
+        } else if tables.direct_routing() == DirectRoutingMode::Off {
+            Cause::Off
+        } else {
+            Cause::Untested
+        };
+        let routing = explained(Some(Obstacle::local(cause)));
+        return PathRouting { routing, exceptions: Vec::new(), unlisted: 0 };
     };
     // A refusal does not say why, but the report of the refusing node does.
     let is_refused = path.obstacle == Some(Obstacle::remote(Cause::NotAllowed));
@@ -32,11 +38,11 @@ pub(super) fn routing(
         traffic: exception.traffic.clone(),
         routing: explained(exception.obstacle),
     };
-    Some(PathRouting {
+    PathRouting {
         routing: explained(obstacle),
         exceptions: path.exceptions.iter().map(exception).collect(),
         unlisted: path.unlisted,
-    })
+    }
 }
 
 fn found_between<'a>(
@@ -79,17 +85,30 @@ mod tests {
     }
 
     #[test]
-    fn without_the_setting_the_result_has_no_new_field() {
-        let result = result("node a\nnode b", "false", report("b", None), report("a", None));
-        assert_eq!(result.paths.len(), 2);
-        assert!(!serde_json::to_string(&result).unwrap().contains("routing"));
+    fn the_setting_false_is_the_reason_for_every_path() {
+        let none = ProbeReport::default;
+        let result = result("node a\nnode b", "false", none(), none());
+        assert_eq!(reasons(result), ["direct routing is off"; 2]);
+    }
+
+    #[test]
+    fn an_encrypted_path_needs_no_test() {
+        let node = |name: &str| NodeTested {
+            id: NodeId::from_text(name),
+            hostname: name.to_owned(),
+            addr: [203, 0, 113, 1].into(),
+            problem: None,
+        };
+        let tables = World::given("node a\nnode b").tables;
+        let path = routing(&tables, &BTreeMap::new(), &node("a"), &node("b"), true);
+        assert_eq!(path.routing.reason.unwrap().text, "a encrypts the traffic to b");
     }
 
     #[test]
     fn a_refusal_gets_the_reason_of_the_refusing_node() {
         let refused = report("b", Some(Obstacle::remote(Cause::NotAllowed)));
         let ipsec = report("a", Some(Obstacle::local(Cause::Ipsec)));
-        let result = result("node a\nnode b", "true", refused, ipsec);
+        let result = result("node a\nnode b", "auto", refused, ipsec);
         assert_eq!(reasons(result), ["b has IPsec policies"; 2]);
     }
 

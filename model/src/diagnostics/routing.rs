@@ -1,5 +1,5 @@
-//! Pure: the way that traffic between two nodes takes while direct routing is on, and the reasons
-//! for VXLAN. A node reports an [`Obstacle`]; users get a [`Routing`], which has the host names.
+//! Pure: the way that bulk TCP between two nodes takes, and the reasons for a tunnel. A node reports
+//! an [`Obstacle`]; users get a [`Routing`], which has the host names.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,7 @@ pub const EXCEPTIONS_PER_PATH_MAX: usize = 3;
 pub enum Way {
     Direct,
     Vxlan,
+    Encrypted,
     #[serde(other)]
     Unknown,
 }
@@ -22,6 +23,10 @@ pub enum Way {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
+    Off,
+    TunnelOffload,
+    PublicNode,
+    PublicAddress,
     Ipv6,
     Nat,
     Ipsec,
@@ -52,7 +57,8 @@ impl Cause {
     pub fn is_of_one_node(self) -> bool {
         matches!(
             self,
-            Self::Ipv6
+            Self::TunnelOffload
+                | Self::Ipv6
                 | Self::Nat
                 | Self::Ipsec
                 | Self::KernelEncapsulation
@@ -64,6 +70,10 @@ impl Cause {
     /// Says what is the case on `node`; `other` is the node at the other end.
     fn sentence(self, node: &str, other: &str) -> String {
         match self {
+            Self::Off => "direct routing is off".to_owned(),
+            Self::TunnelOffload => format!("{node} has tunnel offload, so VXLAN is fast there"),
+            Self::PublicNode => format!("{node} or {other} has a public data path address"),
+            Self::PublicAddress => "the client or the task has a public address".to_owned(),
             Self::Ipv6 => format!("{node} reaches the other nodes by IPv6"),
             Self::Nat => format!("no interface of {node} has its data path address, as behind NAT"),
             Self::Ipsec => format!("{node} has IPsec policies"),
@@ -92,7 +102,7 @@ impl Cause {
             Self::UnknownAddress => {
                 format!("{node} does not know both addresses as tasks of these nodes")
             }
-            Self::Encrypted => "encrypted traffic is never direct".to_owned(),
+            Self::Encrypted => format!("{node} encrypts the traffic to {other}"),
             Self::NetAdmin => format!("the container on {node} has the capability NET_ADMIN"),
             Self::ClientWithoutEthernet => {
                 format!("the client reaches {node} on an interface without Ethernet, such as a VPN")
@@ -158,7 +168,13 @@ impl Routing {
             return Self { way: Way::Direct, reason: None };
         };
         let (node, other) = if is_remote { (to, from) } else { (from, to) };
-        let way = if cause == Cause::Untested { Way::Unknown } else { Way::Vxlan };
+        let way = if cause == Cause::Untested {
+            Way::Unknown
+        } else if cause == Cause::Encrypted {
+            Way::Encrypted
+        } else {
+            Way::Vxlan
+        };
         let reason = Reason { cause, node: node.to_owned(), text: cause.sentence(node, other) };
         Self { way, reason: Some(reason) }
     }
@@ -215,6 +231,7 @@ mod tests {
         let way = |obstacle| Routing::new(obstacle, "a", "b").way;
         assert_eq!(way(None), Way::Direct);
         assert_eq!(way(Some(Obstacle::local(Cause::Nat))), Way::Vxlan);
+        assert_eq!(way(Some(Obstacle::local(Cause::Encrypted))), Way::Encrypted);
         assert_eq!(way(Some(Obstacle::local(Cause::Untested))), Way::Unknown);
     }
 

@@ -34,8 +34,8 @@ pub(crate) enum ConnectivityAction {
     /// Run it on a manager. Each node sends VXLAN frames to every other node, and reports the
     /// round-trip time, packet loss and path MTU. The test starts no containers and changes
     /// nothing. Exits with 1 if a node is missing or a path cannot carry full-size frames, and
-    /// shows the failing hop and a fix. With direct routing on, it also shows whether each path is
-    /// direct or uses VXLAN, and why.
+    /// shows the failing hop and a fix. It also shows whether bulk traffic on each path is direct,
+    /// or uses VXLAN or WireGuard, and why.
     #[command(after_help = "Example:\n  swarmnet connectivity test\n  \
                             swarmnet connectivity test -o json")]
     Test(DaemonQuery),

@@ -31,8 +31,7 @@ fn problems(result: &Connectivity) -> impl Iterator<Item = &Problem> {
     nodes.chain(result.paths.iter().filter_map(|path| path.problem.as_ref()))
 }
 
-/// Test result as text: every path, the ways if direct routing is on, and the problems with their
-/// remedies.
+/// Test result as text: every path, the ways, and the problems with their remedies.
 pub(super) struct ConnectivityText<'a>(pub(super) &'a Connectivity);
 
 impl Display for ConnectivityText<'_> {

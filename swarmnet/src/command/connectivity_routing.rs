@@ -1,4 +1,4 @@
-//! Pure: the part of `swarmnet connectivity test` about direct routing. Equal results share a line,
+//! Pure: the part of `swarmnet connectivity test` about the ways of paths. Equal results share a line,
 //! so its length does not depend on the number of nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,11 +17,12 @@ pub(super) fn name_of(way: Way) -> &'static str {
     match way {
         Way::Direct => "direct",
         Way::Vxlan => "VXLAN",
+        Way::Encrypted => "WireGuard",
         Way::Unknown => "unknown",
     }
 }
 
-/// Number of paths with each way, the reasons, and the exceptions; empty if direct routing is off.
+/// Number of paths with each way, the reasons, and the exceptions.
 pub(super) struct RoutingText<'a>(pub(super) &'a [PathTested]);
 
 impl Display for RoutingText<'_> {
@@ -103,8 +104,11 @@ fn hop(path: &PathTested) -> String {
     format!("{} → {}", path.from, path.to)
 }
 
-/// Returns the node or the pair that a reason is about; both directions are one pair.
+/// Returns the node or the pair that a reason is about; both directions are one pair. The setting has neither.
 fn subject(path: &PathTested, reason: &Reason) -> String {
+    if reason.cause == Cause::Off {
+        return String::new();
+    }
     if reason.cause.is_of_one_node() {
         return reason.node.clone();
     }
@@ -171,6 +175,23 @@ mod tests {
               n00 reaches n50 through a router; likewise n00 ↔ n51, n00 ↔ n52, n00 ↔ n53 and 2396 more
         "]]
         .assert_eq(&RoutingText(&paths).to_string());
+    }
+
+    #[test]
+    fn an_ordinary_swarm_needs_one_reason() {
+        let text = |cause| RoutingText(&swarm(3, |_, _| Some(Obstacle::local(cause)))).to_string();
+        expect![[r"
+
+            ways of these paths: 6 VXLAN
+              n00 has tunnel offload, so VXLAN is fast there; likewise n01, n02
+
+            ways of these paths: 6 WireGuard
+              n00 encrypts the traffic to n01; likewise n00 ↔ n02, n01 ↔ n02
+
+            ways of these paths: 6 VXLAN
+              direct routing is off
+        "]]
+        .assert_eq(&[Cause::TunnelOffload, Cause::Encrypted, Cause::Off].map(text).concat());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::link::Link;
-use super::swarm::{Kind, Swarm};
+use super::swarm::{Kind, Stream, Swarm};
 use super::traffic::Traffic;
 use crate::emulated::{ROUNDS, SAMPLE, instructions, run_machine};
 use crate::report::Row;
@@ -37,6 +37,7 @@ pub(crate) fn guest() -> ExitCode {
     let [_, direct, _] = &swarms;
     let mut streams: Vec<_> = swarms.iter().flat_map(Swarm::all_streams).collect();
     streams.extend([direct.underlay(), direct.underlay().itself()]);
+    streams.iter().for_each(Stream::use_default_ports);
     let paths: Vec<_> = streams.iter().map(|stream| stream.path.clone()).collect();
     for load in [Load::Bulk, Load::Download] {
         println!("counting {}", load.word());

@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::io::{Read as _, Seek as _};
 
-use nix::sched::{CloneFlags, setns};
 use swarmnet_tests::harness::place::Place;
+
+use super::namespace::spawn_in;
 
 /// Columns of `/proc/net/dev` with the received and the sent bytes. The packets follow each of them.
 const RECEIVED_COLUMN: usize = 0;
@@ -37,20 +38,11 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) fn open(place: &Place<'_>) -> Self {
-        let is_host = place.netns == Place::host(place.lab, place.host).netns;
-        let path = if is_host {
-            format!("/run/netns/{}-{}", place.lab.name(), place.host)
-        } else {
-            place.netns.clone()
+        let open_inside = || Self {
+            devices: File::open("/proc/thread-self/net/dev").unwrap(),
+            protocols: File::open("/proc/thread-self/net/snmp").unwrap(),
         };
-        let open_inside = move || {
-            setns(File::open(path).unwrap(), CloneFlags::CLONE_NEWNET).unwrap();
-            Self {
-                devices: File::open("/proc/thread-self/net/dev").unwrap(),
-                protocols: File::open("/proc/thread-self/net/snmp").unwrap(),
-            }
-        };
-        std::thread::spawn(open_inside).join().unwrap()
+        spawn_in(place, open_inside).join().unwrap()
     }
 
     /// Returns what `eth0` has sent, after the segmentation in software.

@@ -21,6 +21,7 @@ const SUBNET: &str = "10.77.1.";
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Vxlan,
+    /// With the default settings.
     Direct,
     Docker,
 }
@@ -65,6 +66,11 @@ impl<'a> Stream<'a> {
         if load == Load::Download { &self.path.client } else { &self.path.server }
     }
 
+    /// Gives the client Linux's default ports again. A connection from a lower port is never direct.
+    pub(super) fn use_default_ports(&self) {
+        self.path.client.sh("sysctl -q -w net.ipv4.ip_local_port_range='32768 60999'");
+    }
+
     /// Returns the same stream again, for a control row.
     pub(super) fn itself(&self) -> Self {
         Self { path: self.path.itself(), ..self.clone() }
@@ -88,8 +94,11 @@ impl Swarm {
         let lab = OwnLab(Lab::start(name, &[options, &["--hosts", &hosts]].concat()));
         link::remove_tunnel_offload(&lab);
         // The setting comes before the tasks, so each node has it when its tasks run.
-        if kind == Kind::Direct {
-            lab.ok(NEAR, &["swarmnet", "settings", "set", "network.direct-routing", "true"]);
+        if kind == Kind::Vxlan {
+            lab.ok(NEAR, &["swarmnet", "settings", "set", "network.direct-routing", "false"]);
+        } else if kind == Kind::Direct {
+            let test = || lab.sh(NEAR, "swarmnet connectivity test").text();
+            wait_for("nodes that have noticed their NICs", || test().contains(": 2 direct"));
         }
         let swarm = Self { kind, lab };
         swarm.docker(&format!("network create --driver overlay --subnet {SUBNET}0/24 bench"));

@@ -1,5 +1,7 @@
-//! Rates on this machine: streams on both kinds of link, and requests and connections with and without the tunnel.
+//! Rates on this machine: streams on both kinds of link, a short transfer, and requests and connections with and
+//! without direct routing.
 
+use super::idle_path;
 use super::link::Link;
 use super::swarm::{Kind, Stream, Swarm};
 use super::traffic::Traffic;
@@ -8,7 +10,7 @@ use crate::report::Row;
 use crate::sockets::Load;
 
 /// Pairs of streams by name: ours, peer. The last pair is the control.
-const STREAM_PAIRS: [(&str, &str); 12] = [
+const STREAM_PAIRS: [(&str, &str); 13] = [
     ("direct overlay", "underlay"),
     ("direct VIP", "underlay"),
     ("direct mesh", "underlay"),
@@ -19,8 +21,15 @@ const STREAM_PAIRS: [(&str, &str); 12] = [
     ("direct VIP", "VXLAN VIP"),
     ("direct mesh", "VXLAN mesh"),
     ("direct overlay", "Docker overlay"),
+    // Docker's mesh needs IPVS. It adds a link and NAT to the same tunnel, so it is no faster than this.
+    ("direct mesh", "Docker overlay"),
     ("VXLAN overlay", "Docker overlay"),
     ("underlay", "itself"),
+];
+const IDLE_PATH_PAIRS: [(&str, &str); 3] = [
+    ("direct overlay", "VXLAN overlay"),
+    ("direct overlay", "Docker overlay"),
+    ("VXLAN overlay", "itself"),
 ];
 const TRANSACTION_PAIRS: [(&str, &str); 4] = [
     ("direct overlay", "VXLAN overlay"),
@@ -43,6 +52,7 @@ pub(crate) fn measure() -> Vec<Row> {
     let underlay = direct.underlay();
     let control = underlay.itself();
     let streams = [ours, vec![docker.overlay_only(), underlay, control]].concat();
+    streams.iter().for_each(Stream::use_default_ports);
     let mut rows = Vec::new();
     for link in [Link::Whole, Link::Segmenting] {
         for load in [Load::Bulk, Load::Download] {
@@ -50,8 +60,21 @@ pub(crate) fn measure() -> Vec<Row> {
             rows.extend(compare_streams(&streams, link, load));
         }
     }
+    swarms.iter().for_each(|swarm| swarm.connect(Link::Whole, Load::Bulk));
+    rows.extend(compare_idle_paths(&paths_of(&streams)));
     rows.extend(transactions);
     rows
+}
+
+fn compare_idle_paths(all: &[Path<'_>]) -> Vec<Row> {
+    let named = |name: &str| all.iter().find(|path| path.name == name).unwrap().clone();
+    let paths = [
+        named("direct overlay"),
+        named("VXLAN overlay"),
+        named("Docker overlay"),
+        named("VXLAN overlay").itself(),
+    ];
+    idle_path::compare(&paths, &indexes(&paths, &IDLE_PATH_PAIRS), &named("underlay"))
 }
 
 fn compare_streams(streams: &[Stream<'_>], link: Link, load: Load) -> Vec<Row> {

@@ -10,8 +10,9 @@ use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::variant::{OLDER_NODE, last_release};
 
-use crate::lab::{CLIENT, DEADLINE, Lab, SLEEPER, assert_contains, until, wait_for, within};
+use crate::lab::{CLIENT, DEADLINE, HOSTS, Lab, SLEEPER, assert_contains, until, wait_for, within};
 use crate::mesh::ipv6::{CLIENT6, change_addresses};
+use crate::platforms::awkward::source_table;
 use crate::platforms::products::swarmnet;
 use crate::support::echo_client::{ECHO_SERVER, Echo, Transfer};
 use crate::support::frames::{COPIES, IPV4, Mac, ROGUE, ethernet, send_from_host, udp};
@@ -84,7 +85,7 @@ fn from_outside(lab: &Lab, entry: &str, client: &str) -> impl Fn() {
     move || assert_answer(&lab.sh("client", &line).text(), client)
 }
 
-/// Repeats the traffic until all of its long packets take one way.
+/// Repeats the traffic until it takes this way.
 #[track_caller]
 fn await_way(counters: &PortCounters<'_>, way: Way, what: &str, traffic: impl Fn()) {
     let mut counts = counters.take();
@@ -108,7 +109,7 @@ fn assert_only_tunnel(counters: &PortCounters<'_>, what: &str, traffic: impl Fn(
 }
 
 fn set(lab: &Lab, value: &str) {
-    lab.ok("master", &["swarmnet", "settings", "set", "network.direct-routing", value]);
+    lab.set_direct_routing(Some(value));
 }
 
 /// Waits until a command of swarmnet on the manager prints these words.
@@ -126,7 +127,7 @@ pub(crate) fn omits_the_vxlan_header(lab: &Lab) {
     let refusal = lab.sh("master", "swarmnet settings set network.direct-routing perhaps");
     assert!(!refusal.ok(), "an invalid value was accepted");
     assert_contains(&refusal.stderr, "network.direct-routing");
-    assert_contains(&refusal.stderr, "is not true or false");
+    assert_contains(&refusal.stderr, "is not auto or true or false");
 
     lab.with_direct_routing(true, || {
         let server = create_pair(lab, WEB_SERVER);
@@ -146,25 +147,62 @@ pub(crate) fn omits_the_vxlan_header(lab: &Lab) {
     });
 }
 
-/// Sends a full datagram from a task to whoami; returns the answer, if there is one.
-fn answer_to_datagram(lab: &Lab, (node, name): Task, server: Ipv4Addr) -> String {
-    // The first packet of an idle path takes the tunnel, so it is a short one.
-    let wake = format!("echo >/dev/udp/{server}/80; sleep 0.1");
-    let send = format!("exec 3<>/dev/udp/{server}/80; printf %0{FULL_PAYLOAD}d 0 >&3");
-    let receive = "timeout 3 dd bs=2000 count=1 status=none <&3";
-    lab.beside(node, name, &["bash", "-c", &format!("{wake}; {send}; {receive}")]).stdout
+fn set_tunnel_offload(lab: &Lab, state: &str) {
+    for host in HOSTS {
+        lab.ok(host, &["ethtool", "--features", "eth0", "tx-udp_tnl-segmentation", state]);
+    }
 }
 
-fn full_packets_go_directly(lab: &Lab, counters: &PortCounters<'_>, server: Ipv4Addr) {
+/// Waits until the traffic has left its direct path, and checks that it starts no further probe.
+#[track_caller]
+fn await_only_tunnel(counters: &PortCounters<'_>, what: &str, traffic: impl Fn()) {
+    wait_for("no frame with a task's address", || counters.during(&traffic).task_address == 0);
+    assert_only_tunnel(counters, what, traffic);
+}
+
+pub(crate) fn is_the_default_without_tunnel_offload(lab: &Lab) {
+    const STRANGER: &str = "203.0.113.7";
+    lab.form();
+    lab.set_direct_routing(None);
+    set_tunnel_offload(lab, "off");
+    let server = create_pair(lab, WEB_SERVER).to_string();
+    let caller = address_of(lab, CALLER, "eth0").to_string();
+    let overlay = from_task(lab, CALLER, &server, &caller);
+    let counters = PortCounters::add(lab, SERVER.0);
+    await_way(&counters, Way::Direct, "the overlay", &overlay);
+    await_way(&counters, Way::Direct, "a private client", from_outside(lab, ENTRY, CLIENT));
+    await_words(lab, "connectivity test", "ways of these paths: 6 direct");
+
+    lab.ok("client", &["ip", "address", "add", STRANGER, "dev", "eth0"]);
+    lab.ok("client", &["ip", "route", "add", "10.20.20.100", "dev", "eth0", "src", STRANGER]);
+    for table in ["main", source_table()] {
+        lab.ok(CALLER.0, &["ip", "route", "replace", STRANGER, "via", CLIENT, "table", table]);
+    }
+    await_only_tunnel(&counters, "a public client", from_outside(lab, ENTRY, STRANGER));
+    let trace = format!("debug trace {STRANGER} master:8080");
+    await_words(lab, &trace, "the client or the task has a public address");
+
+    set_tunnel_offload(lab, "on");
+    await_only_tunnel(&counters, "tunnel offload", &overlay);
+    await_words(lab, "connectivity test", "6 VXLAN\n  master has tunnel offload");
+}
+
+/// Sends a full datagram from a task to whoami; returns the answer, if there is one.
+fn answer_to_datagram(lab: &Lab, (node, name): Task, server: Ipv4Addr) -> String {
+    let send = format!("exec 3<>/dev/udp/{server}/80; printf %0{FULL_PAYLOAD}d 0 >&3");
+    let receive = "timeout 3 dd bs=2000 count=1 status=none <&3";
+    lab.beside(node, name, &["bash", "-c", &format!("{send}; {receive}")]).stdout
+}
+
+fn full_datagrams_stay_in_the_tunnel(lab: &Lab, counters: &PortCounters<'_>, server: Ipv4Addr) {
     let link = lab.beside(CALLER.0, CALLER.1, &["ip", "link", "show", "eth0"]);
     assert_contains(&link.stdout, "mtu 1450 ");
-    await_way(counters, Way::Direct, "a full ping", || {
-        let ping = format!("busybox ping -i 0.1 -W 9 {server}");
-        let line = format!("{ping} -c 2; {ping} -c 3 -s {FULL_PAYLOAD}");
-        let printed = lab.beside(CALLER.0, CALLER.1, &["sh", "-c", &line]).text();
-        assert_contains(&printed, "3 packets received");
+    assert_only_tunnel(counters, "a full ping", || {
+        let ping = format!("busybox ping -W 9 -c 1 -s {FULL_PAYLOAD} {server}");
+        let printed = lab.beside(CALLER.0, CALLER.1, &["sh", "-c", &ping]).text();
+        assert_contains(&printed, "1 packets received");
     });
-    await_way(counters, Way::Direct, "a full datagram", || {
+    assert_only_tunnel(counters, "a full datagram", || {
         let answer = answer_to_datagram(lab, CALLER, server);
         assert_contains(&answer, &format!("Datagram: {FULL_PAYLOAD} bytes"));
     });
@@ -183,10 +221,7 @@ fn a_policy_holds(lab: &Lab, counters: &PortCounters<'_>, server: Ipv4Addr) {
         [server, address_of(lab, CALLER, "eth0")].map(|address| address.to_string());
     await_way(counters, Way::Direct, "an allowed call", from_task(lab, CALLER, &called, &client));
     assert!(open[0].request().is_err(), "the stranger's connection is still served");
-    // Only the VXLAN frame can name the task that has sent a datagram.
-    await_way(counters, Way::Tunnel, "an allowed datagram", || {
-        assert_contains(&answer_to_datagram(lab, CALLER, server), "Hostname");
-    });
+    assert_contains(&answer_to_datagram(lab, CALLER, server), "Hostname");
     assert_eq!(answer_to_datagram(lab, STRANGER, server), "");
 }
 
@@ -197,8 +232,8 @@ pub(crate) fn keeps_the_mtu_clients_and_policies(lab: &Lab) {
         let counters = PortCounters::add(lab, SERVER.0);
         let client = format!("[{CLIENT6}]");
         let by_ipv6 = from_outside(lab, "[fd20::100]:8080", &client);
+        full_datagrams_stay_in_the_tunnel(lab, &counters, server);
         await_way(&counters, Way::Direct, "an IPv6 client", by_ipv6);
-        full_packets_go_directly(lab, &counters, server);
         a_policy_holds(lab, &counters, server);
     });
     change_addresses(lab, "del");
@@ -214,10 +249,7 @@ pub(crate) fn leaves_an_ambiguous_network_in_the_tunnel(lab: &Lab) {
         for (node, _) in [SERVER, CALLER] {
             await_way(&counters, Way::Direct, "the overlay", &overlay);
             lab.ok(node, &["ip", "route", "add", "10.77.0.0/16", "via", "10.20.20.1"]);
-            wait_for("no frame with a task's address", || {
-                counters.during(&overlay).task_address == 0
-            });
-            assert_only_tunnel(&counters, &format!("a route on {node}"), &overlay);
+            await_only_tunnel(&counters, &format!("a route on {node}"), &overlay);
             await_way(&counters, Way::Direct, "the mesh", from_outside(lab, ENTRY, CLIENT));
             await_words(lab, TRACE, &format!("on {node}, the address also belongs to another"));
             lab.ok(node, &["ip", "route", "del", "10.77.0.0/16"]);

@@ -22,7 +22,7 @@ pub(crate) mod routing;
 pub(crate) mod statements;
 pub(crate) mod vip;
 
-use swarmnet_tests::harness::variant::Variant::{Awkward, Mixed};
+use swarmnet_tests::harness::variant::Variant::{Awkward, Direct, Mixed};
 
 use crate::runner::case::Body::{Destructive, OwnLab, Shared, Upgrade};
 use crate::runner::case::{Case, full, gate, on_request};
@@ -90,15 +90,16 @@ pub(crate) const CASES: &[Case] = &[
     on_request("a_hundred_networks", Shared(statements::networks::a_hundred)),
     full("no_answer_is_wrong_under_churn", Shared(churn::every_answer_is_right)).alone(),
     full("hosts_become_no_routers", Destructive(routing::hosts_become_no_routers)),
-    full("bulk_passes_cards_with_offloads", OwnLab(offloads::bulk_passes_on_every_path)),
+    full("bulk_passes_cards_with_offloads", OwnLab(offloads::bulk_passes_on_every_path)).also_with(Direct),
     full("bandwidth_limits_change_without_a_restart", Shared(bandwidth::change_without_a_restart)),
-    full("bandwidth_limits_cover_all_interfaces", Destructive(bandwidth::cover_all_interfaces)),
+    full("bandwidth_limits_cover_all_interfaces", Destructive(bandwidth::cover_all_interfaces)).also_with(Direct),
     full("bandwidth_limits_hold_against_tasks_and_outages", Destructive(bandwidth::hold_against_tasks_and_outages)),
     full("bandwidth_limits_leave_room_for_small_requests", Shared(bandwidth::leave_room_for_small_requests)).alone(),
     full("bandwidth_limits_block_no_other_task", Shared(bandwidth::block_no_other_task)),
     full("bandwidth_limits_lose_no_data_of_an_ended_job", Shared(bandwidth::lose_no_data_of_an_ended_job)),
     full("bandwidth_limits_apply_to_a_compose_project", Shared(bandwidth::apply_to_a_compose_project)),
     gate("direct_routing_omits_the_vxlan_header", Shared(direct_routing::omits_the_vxlan_header)).also_with(Mixed),
+    full("direct_routing_is_the_default_without_tunnel_offload", Destructive(direct_routing::is_the_default_without_tunnel_offload)),
     full("direct_routing_keeps_the_mtu_clients_and_policies", Shared(direct_routing::keeps_the_mtu_clients_and_policies)),
     full("direct_routing_leaves_an_ambiguous_network_in_the_tunnel", Shared(direct_routing::leaves_an_ambiguous_network_in_the_tunnel)),
     full("direct_routing_leaves_an_encrypted_network_in_wireguard", Shared(direct_routing::leaves_an_encrypted_network_in_wireguard)),

@@ -1,7 +1,7 @@
 //! Counters on the switch that show how the packets of tasks travel to and from one node.
 //!
-//! With direct routing, segments with SYN and half of the probes still use the tunnel. So only long packets of
-//! tasks decide on the way, and probes are recognized by their VNI or their TTL.
+//! With direct routing, the start of a transfer and some steps of the probes still use the tunnel. So the bytes in
+//! long packets of tasks decide on the way, and probes are recognized by their VNI or their TTL.
 
 use swarmnet_model::defaults::GATEWAY_POOL;
 
@@ -14,6 +14,8 @@ const PROBE_VNI: u32 = 3;
 const PROBE_TTL: u8 = 1;
 /// Length above which a packet counts as long, in bytes.
 const SHORT_MAX: u32 = 400;
+/// Least number of direct bytes for each byte in the tunnel, in traffic that counts as direct.
+const DIRECT_PER_TUNNEL_MIN: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
@@ -21,12 +23,12 @@ pub(crate) enum Way {
     Tunnel,
 }
 
-/// Numbers of packets, in both directions.
+/// Traffic in both directions.
 #[derive(Debug)]
 pub(crate) struct Counts {
-    /// Long packets of tasks inside VXLAN.
+    /// Bytes in long packets of tasks inside VXLAN.
     pub(crate) tunnel: u64,
-    /// Long packets of tasks without VXLAN.
+    /// Bytes in long packets of tasks without VXLAN.
     pub(crate) direct: u64,
     /// All packets with a task's address in their outer header, including probes.
     pub(crate) task_address: u64,
@@ -35,10 +37,10 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// Returns the way that all long packets have taken; `None` if there were none, or some on each way.
+    /// Returns `Direct` if most bytes were direct, and `Tunnel` if all took the tunnel.
     pub(crate) fn way(&self) -> Option<Way> {
         match (self.direct, self.tunnel) {
-            (1.., 0) => Some(Way::Direct),
+            (direct, tunnel) if direct > DIRECT_PER_TUNNEL_MIN * tunnel => Some(Way::Direct),
             (0, 1..) => Some(Way::Tunnel),
             _ => None,
         }
@@ -88,16 +90,16 @@ impl<'a> PortCounters<'a> {
     pub(crate) fn take(&self) -> Counts {
         let listing = self.lab.switch_nft(&format!("reset counters {}", self.table));
         let words: Vec<&str> = listing.split_whitespace().collect();
-        let packets = |name: &str| {
-            let head = ["counter", name, "{", "packets"];
-            let counter = words.windows(head.len() + 1).find(|window| window.starts_with(&head));
-            counter.expect(&listing)[head.len()].parse().unwrap()
+        let count = |name: &str, unit: &str| -> u64 {
+            let start = words.windows(2).position(|pair| pair == ["counter", name]);
+            let mut rest = words[start.expect(&listing)..].iter().skip_while(|word| **word != unit);
+            rest.nth(1).expect(&listing).parse().unwrap()
         };
         Counts {
-            tunnel: packets("tunnel"),
-            direct: packets("direct"),
-            task_address: packets("task_address"),
-            syn: packets("syn"),
+            tunnel: count("tunnel", "bytes"),
+            direct: count("direct", "bytes"),
+            task_address: count("task_address", "packets"),
+            syn: count("syn", "packets"),
         }
     }
 

@@ -16,7 +16,7 @@ use swarmnet_docker_client::objects::Service;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::engine::Engine;
-use super::variant::{self, Variant};
+use super::variant;
 use super::{convergence, packages, report};
 
 pub use sockets::Socket;
@@ -315,8 +315,8 @@ impl Lab {
 
     /// Gives a new swarm the settings of this run. A case calls this after its own `docker swarm init`.
     pub fn apply_variant_to_swarm(&self) {
-        if Variant::Direct.is_on() {
-            self.switch_direct_routing(true);
+        if let Some(value) = variant::direct_routing() {
+            self.set_direct_routing(Some(value));
         }
     }
 
@@ -324,18 +324,16 @@ impl Lab {
     ///
     /// The nodes learn of the change a moment later, but before they learn of a new task.
     pub fn with_direct_routing(&self, is_on: bool, part: impl FnOnce()) {
-        if is_on == Variant::Direct.is_on() {
-            return part();
-        }
-        self.switch_direct_routing(is_on);
+        self.set_direct_routing(Some(if is_on { "true" } else { "false" }));
         part();
-        self.switch_direct_routing(!is_on);
+        self.set_direct_routing(variant::direct_routing());
     }
 
-    fn switch_direct_routing(&self, is_on: bool) {
+    /// Sets `network.direct-routing`; `None` restores the default.
+    pub fn set_direct_routing(&self, value: Option<&str>) {
         const NAME: &str = "network.direct-routing";
-        let change: &[&str] = if is_on { &["set", NAME, "true"] } else { &["unset", NAME] };
-        self.ok("master", &[&["swarmnet", "settings"], change].concat());
+        let change = value.map_or(vec!["unset", NAME], |value| vec!["set", NAME, value]);
+        self.ok("master", &[vec!["swarmnet", "settings"], change].concat());
     }
 
     /// Joins a host to the manager's swarm, as a worker.

@@ -2,8 +2,8 @@
 /*
  * packet.h: recognises the packets that can travel without the tunnel, and finds their path.
  *
- * A path is what one probe stands for: the packets with the same node, task, protocol and server port. A filter
- * in a switch or a hypervisor may treat any two paths differently.
+ * A path is what one probe stands for: the TCP segments with the same node, task and server port. A filter in a
+ * switch or a hypervisor may treat any two paths differently.
  */
 #ifndef SWN_DIRECT_PACKET_H
 #define SWN_DIRECT_PACKET_H
@@ -18,8 +18,8 @@
 /* Headers of a packet. IPv4 addresses are in the last word. */
 struct direct_packet {
 	struct addr6 src, dst;
-	__be16 sport, dport; /* zero for ping */
-	__u8 proto;          /* ICMPv6 counts as ICMP */
+	__be16 sport, dport;
+	__u8 proto;
 	__u8 is_ipv6;
 	__u8 ttl;
 	__u8 tcp;      /* TCP flags */
@@ -51,43 +51,25 @@ static __noinline int read_direct_ip(struct __sk_buff *skb, struct direct_packet
 	p->src = ip6.src;
 	p->dst = ip6.dst;
 	p->ttl = ip6.hops;
-	p->proto = ip6.next == NEXT_ICMP6 ? IPPROTO_ICMP : ip6.next;
+	p->proto = ip6.next;
 	p->is_ipv6 = 1;
 	return 1;
 }
 
-static __always_inline int is_ping(const struct direct_packet *p, __u8 type)
-{
-	if (p->is_ipv6)
-		return type == ICMP6_ECHO || type == ICMP6_ECHO_REPLY;
-	return type == ICMP_ECHO || type == ICMP_ECHOREPLY;
-}
-
-/* Reads a whole TCP, UDP or ping packet into the zeroed `p`; returns 0 for other packets. */
-static __always_inline int read_direct_packet(struct __sk_buff *skb, struct direct_packet *p)
+/* Reads a whole TCP segment into the zeroed `p`; returns 0 for other packets. */
+static __noinline int read_direct_packet(struct __sk_buff *skb, struct direct_packet *p)
 {
 	__u32 segment = READ_CTX(skb, gso_size);
 	struct l4_start head = {};
-	__u32 l4_len = l4_head(IPPROTO_UDP);
-	__u32 l4;
 
-	if (!read_direct_ip(skb, p))
+	if (!read_direct_ip(skb, p) || p->proto != IPPROTO_TCP ||
+	    bpf_skb_load_bytes(skb, L3 + ip_header_len(p), &head, sizeof(head)))
 		return 0;
-	l4 = L3 + ip_header_len(p);
-	if (p->proto == IPPROTO_TCP) {
-		if (bpf_skb_load_bytes(skb, l4, &head, sizeof(head)))
-			return 0;
-		l4_len = (head.data_offset >> 4) * 4;
-		p->tcp = head.tcp;
-	} else if (bpf_skb_load_bytes(skb, l4, &head, offsetof(struct l4_start, seq))) {
-		return 0;
-	}
-	p->longest = segment ? ip_header_len(p) + l4_len + segment : skb->len - L3;
-	if (p->proto == IPPROTO_ICMP)
-		return is_ping(p, bpf_ntohs(head.sport) >> 8);
 	p->sport = head.sport;
 	p->dport = head.dport;
-	return p->proto == IPPROTO_TCP || p->proto == IPPROTO_UDP;
+	p->tcp = head.tcp;
+	p->longest = segment ? ip_header_len(p) + (head.data_offset >> 4) * 4 + segment : skb->len - L3;
+	return 1;
 }
 
 /* True if the source port is the server's. On an overlay, this is taken to be the lower one. */
@@ -98,14 +80,43 @@ static __always_inline int is_from_server(const struct direct_packet *p, __u32 v
 	return bpf_ntohs(p->sport) < bpf_ntohs(p->dport);
 }
 
+/*
+ * True if a probe can stand for the client's port. Stateless firewalls treat low client ports differently, and some
+ * switches drop packets with equal ports.
+ */
+static __always_inline int has_usual_client_port(const struct direct_packet *p, __u32 vni)
+{
+	__be16 port = is_from_server(p, vni) ? p->dport : p->sport;
+
+	return bpf_ntohs(port) >= DIRECT_HIGH_PORTS && p->sport != p->dport;
+}
+
+static __always_inline int is_rfc1918(__be32 addr)
+{
+	return IN_RANGE(addr, 10, 0, 8) || IN_RANGE(addr, 172, 16, 12) || IN_RANGE(addr, 192, 168, 16);
+}
+
+/* True for an address that the internet does not route. The alias of an IPv6 client may stand for any address. */
+static __always_inline int is_private_end(const struct direct_packet *p, const struct addr6 *end)
+{
+	__be32 addr = end->word[3];
+
+	if (p->is_ipv6)
+		return IN_RANGE(end->word[0], 0xfc, 0, 7);
+	return is_rfc1918(addr) || IN_RANGE(addr, 100, 64, 10) || IN_RANGE(addr, 169, 254, 16);
+}
+
+CHECKED_ONCE int has_private_ends(const struct direct_packet *p)
+{
+	return p && is_private_end(p, &p->src) && is_private_end(p, &p->dst);
+}
+
 /* Returns the clients that share a path with this one. Filters distinguish private subnets, but seldom others. */
 static __always_inline __be32 group_of_client(__be32 addr)
 {
 	if (IN_RANGE(addr, 240, 0, 4))
 		return addr & bpf_htonl(0xf0000000);
-	if (IN_RANGE(addr, 10, 0, 8) || IN_RANGE(addr, 172, 16, 12) || IN_RANGE(addr, 192, 168, 16))
-		return addr & bpf_htonl(0xffffff00);
-	return 0;
+	return is_rfc1918(addr) ? addr & bpf_htonl(0xffffff00) : 0;
 }
 
 /* Fills the key of a packet that this node sends to `node` in the network `vni`. */

@@ -6,7 +6,7 @@
  *   copy of a real packet ── ASK, tunnel ───────►  compares the MACs with its own neighbours
  *                         ◄─ OFFER, direct ──────
  *                         ── CONFIRM, direct ───►
- *   only for TCP:         ◄─ OFFER_FIN, direct ──
+ *                         ◄─ OFFER_FIN, direct ──
  *                         ── CONFIRM_FIN, direct ► uses the path
  *   uses the path         ◄─ DONE, tunnel ───────
  *
@@ -19,6 +19,7 @@
 #define SWN_DIRECT_PROBE_H
 
 #include "lib/direct/conditions.h"
+#include "lib/direct/pause.h"
 #include "lib/direct/probe_packet.h"
 
 /* Probe, as this node sends it next. */
@@ -47,6 +48,10 @@ CHECKED_ONCE int note_result(const struct probe_state *state, __u32 result, __u3
 		return 0;
 	path->result = result;
 	path->is_remote_result = is_remote;
+	update_pause(state->node, path->nonce, result);
+	/* The frames in the tunnel resolve the neighbour within a round trip, so the next bulk data tries again. */
+	if (result == DIRECT_NO_NEIGHBOR && path->next_probe_ns)
+		path->next_probe_ns = bpf_ktime_get_coarse_ns();
 	/* A probe that is under way leaves the path valid. */
 	if (result > DIRECT_PROVEN)
 		path->valid_until_ns = 0;
@@ -91,7 +96,7 @@ static __always_inline void reverse_probe(struct probe_state *state)
 }
 
 /* Returns the step that follows a received one, or 0. Each step counts only on its own way. */
-static __always_inline __u8 next_step(__u8 step, __u8 proto, int came_directly)
+static __always_inline __u8 next_step(__u8 step, int came_directly)
 {
 	if (!came_directly)
 		return step == DIRECT_ASK ? DIRECT_OFFER : 0;
@@ -99,7 +104,7 @@ static __always_inline __u8 next_step(__u8 step, __u8 proto, int came_directly)
 	case DIRECT_OFFER:
 		return DIRECT_CONFIRM;
 	case DIRECT_CONFIRM:
-		return proto == IPPROTO_TCP ? DIRECT_OFFER_FIN : DIRECT_DONE;
+		return DIRECT_OFFER_FIN;
 	case DIRECT_OFFER_FIN:
 		return DIRECT_CONFIRM_FIN;
 	case DIRECT_CONFIRM_FIN:
@@ -127,6 +132,9 @@ static __noinline int check_path(struct __sk_buff *skb, struct probe_state *stat
 		return DIRECT_OTHER_SEGMENT;
 	if (state->was_rewritten)
 		return DIRECT_REWRITTEN;
+	/* `check_addresses` accepts only addresses for documentation in the connectivity test. */
+	if (n->is_private_only && message->vni != VNI_PROBE && !has_private_ends(&state->packet))
+		return DIRECT_PUBLIC;
 	__builtin_memcpy(message->macs, macs, sizeof(macs));
 	return check_addresses(&state->packet, state->node, message->vni);
 }
@@ -139,8 +147,6 @@ static __noinline int send_step(struct __sk_buff *skb, struct probe_state *state
 	int is_fin = is_fin_step(message->step);
 	__be16 client_port = bpf_htons(DIRECT_CLIENT_PORT + 2 * is_fin + (n->src > n->addr));
 
-	if (state->packet.proto == IPPROTO_ICMP)
-		client_port = 0;
 	if (is_from_server(&state->packet, message->vni))
 		state->packet.dport = client_port;
 	else
@@ -184,7 +190,7 @@ static __always_inline int continue_probe(struct __sk_buff *skb, struct probe_st
 		return 0;
 	if (received == DIRECT_REFUSE && message->result > DIRECT_PROVEN)
 		return note_result(state, message->result, 1);
-	message->step = next_step(received, state->packet.proto, came_directly);
+	message->step = next_step(received, came_directly);
 	if (!message->step && received != DIRECT_DONE)
 		return 0;
 	result = check_path(skb, state, n, 0);
@@ -216,22 +222,24 @@ static __noinline int direct_probe(struct __sk_buff *skb, __u32 node, __u32 orig
 	__u32 vni = origin & ~(INJECT_SAMPLE | INJECT_DIRECT_PROBE);
 	int came_directly = !!(origin & INJECT_DIRECT_PROBE);
 	struct node *n = bpf_map_lookup_elem(&nodes, &node);
+	int is_tcp;
 
 	if (!state || !n || is_encrypted(node))
 		DROP(DROP_VTEP_VNI);
 	__builtin_memset(state, 0, sizeof(*state));
 	state->node = node;
 	state->ifindex = n->direct;
-	if (!read_direct_packet(skb, &state->packet))
-		DROP(DROP_VTEP_VNI);
+	is_tcp = read_direct_packet(skb, &state->packet);
 	if (origin & INJECT_SAMPLE) {
 		state->body.message.vni = vni;
-		if (!begin_probe(skb, state, n))
+		if (!is_tcp || !begin_probe(skb, state, n))
 			return consume();
 	} else {
 		if (!read_direct_probe(skb, &state->packet, &state->body.message) ||
 		    (came_directly && state->body.message.vni != vni))
 			DROP(DROP_VTEP_VNI);
+		if (!is_tcp) /* swarmnet 0.5 also probes UDP and ping */
+			return consume();
 		state->was_rewritten = came_directly && sum_of_headers(&state->packet) != state->body.message.headers;
 		reverse_probe(state);
 		if (!direct_probe_allowed(1) || !continue_probe(skb, state, n, came_directly))

@@ -2,9 +2,9 @@
 /*
  * probe_packet.h: reads and writes the packets that test a direct path.
  *
- * A probe has the addresses, the protocol and the server's port of a real packet, and valid checksums. It is
- * the kind of packet that a stateful filter is least likely to pass, because such a filter sees only parts of a
- * connection: a segment from the middle or the end of an unknown one, or an answer to a ping that nobody sent.
+ * A probe has the addresses and the server's port of a real segment, and valid checksums. It is the kind of
+ * packet that a stateful filter is least likely to pass, because such a filter sees only parts of a connection:
+ * a segment from the middle or the end of an unknown one.
  * Each direction and kind uses another port for the client, so that no probe opens the way for another one.
  */
 #ifndef SWN_DIRECT_PROBE_PACKET_H
@@ -20,20 +20,12 @@
 
 /* Probe after its IP header. Zeros follow, up to the packet's length. */
 struct probe_body {
-	union {
-		struct {
-			struct l4_start head;
-			__u16 check;
-		} tcp;
-		struct {
-			__be16 sport, dport, len;
-			__u16 check;
-		} udp;
-		struct icmp icmp;
-		__u64 room[3];
-	};
+	struct l4_start head;
+	__u16 check;
+	__u16 zeros[3];
 	struct direct_probe message;
 };
+SWN_SIZE(probe_body, 72);
 
 static __always_inline int is_fin_step(__u8 step)
 {
@@ -56,55 +48,40 @@ static __always_inline int read_direct_probe(struct __sk_buff *skb, const struct
 	       message->magic == SWN_ETH_PROBE;
 }
 
-/* Fills the L4 header of a body that has `len` bytes with its zeros. */
-CHECKED_ONCE int fill_probe_body(struct probe_body *body, const struct direct_packet *p, __u32 len, __u32 next)
+/* Fills the TCP header of a body that has `len` bytes with its zeros. */
+CHECKED_ONCE int fill_probe_body(struct probe_body *body, const struct direct_packet *p, __u32 len)
 {
-	__u32 sum = 0;
+	__u32 sum;
 
 	if (!body || !p)
 		return 0;
-	__builtin_memset(body->room, 0, sizeof(body->room));
+	__builtin_memset(body, 0, offsetof(struct probe_body, message));
 	body->message.headers = sum_of_headers(p);
-	if (p->proto == IPPROTO_ICMP) {
-		body->icmp.type = p->is_ipv6 ? ICMP6_ECHO_REPLY : ICMP_ECHOREPLY;
-		body->icmp.id = bpf_htons(DIRECT_CLIENT_PORT);
-	} else {
-		body->udp.sport = p->sport;
-		body->udp.dport = p->dport;
-	}
-	if (p->proto == IPPROTO_UDP)
-		body->udp.len = bpf_htons(len);
-	if (p->proto == IPPROTO_TCP) {
-		body->tcp.head.seq = bpf_htonl(1);
-		body->tcp.head.ack = bpf_htonl(1);
-		body->tcp.head.data_offset = l4_head(IPPROTO_TCP) / 4 << 4;
-		body->tcp.head.tcp = TCP_ACK | TCP_PUSH | (is_fin_step(body->message.step) ? TCP_FIN : 0);
-		body->tcp.head.window = 0xffff;
-	}
-	if (next != IPPROTO_ICMP) /* the pseudo header has the same sum in both IP versions */
-		sum = sum_of(&p->src, 2 * sizeof(struct addr6)) + bpf_htons(len) + bpf_htons(next);
-	sum = (__u16)~fold(sum + sum_of(body, sizeof(*body)));
-	if (p->proto == IPPROTO_TCP)
-		body->tcp.check = sum;
-	else if (p->proto == IPPROTO_UDP)
-		body->udp.check = sum ?: 0xffff;
-	else
-		body->icmp.check = sum;
+	body->head.sport = p->sport;
+	body->head.dport = p->dport;
+	body->head.seq = bpf_htonl(1);
+	body->head.ack = bpf_htonl(1);
+	body->head.data_offset = l4_head(IPPROTO_TCP) / 4 << 4;
+	body->head.tcp = TCP_ACK | TCP_PUSH | (is_fin_step(body->message.step) ? TCP_FIN : 0);
+	body->head.window = 0xffff;
+	/* The pseudo header has the same sum in both IP versions. */
+	sum = sum_of(&p->src, 2 * sizeof(struct addr6)) + bpf_htons(len) + bpf_htons(IPPROTO_TCP);
+	body->check = ~fold(sum + sum_of(body, sizeof(*body)));
 	return 0;
 }
 
 /* Writes the IP header of a probe with `len` bytes; returns 0 on success. */
-static __noinline int write_probe_ip(struct __sk_buff *skb, const struct direct_packet *p, __u32 len, __u32 next)
+static __noinline int write_probe_ip(struct __sk_buff *skb, const struct direct_packet *p, __u32 len)
 {
 	if (p->is_ipv6) {
-		struct ip6 ip6 = { .first = bpf_htonl(6 << 28), .next = next, .hops = DIRECT_PROBE_TTL };
+		struct ip6 ip6 = { .first = bpf_htonl(6 << 28), .next = IPPROTO_TCP, .hops = DIRECT_PROBE_TTL };
 
 		ip6.len = bpf_htons(len - sizeof(ip6));
 		ip6.src = p->src;
 		ip6.dst = p->dst;
 		return bpf_skb_store_bytes(skb, L3, &ip6, sizeof(ip6), BPF_F_RECOMPUTE_CSUM);
 	} else {
-		struct iphdr ip = { .version = 4, .ihl = 5, .ttl = DIRECT_PROBE_TTL, .protocol = next };
+		struct iphdr ip = { .version = 4, .ihl = 5, .ttl = DIRECT_PROBE_TTL, .protocol = IPPROTO_TCP };
 
 		ip.tot_len = bpf_htons(len);
 		ip.frag_off = bpf_htons(DONT_FRAGMENT);
@@ -137,7 +114,6 @@ static __always_inline int resize_probe(struct __sk_buff *skb, __u32 used, __u32
 static __noinline int write_direct_probe(struct __sk_buff *skb, const struct direct_packet *p,
 					 struct probe_body *body, __u32 len)
 {
-	__u32 next = p->proto == IPPROTO_ICMP && p->is_ipv6 ? NEXT_ICMP6 : p->proto;
 	__u32 head = ip_header_len(p);
 	__u32 used = head + sizeof(*body);
 
@@ -145,9 +121,9 @@ static __noinline int write_direct_probe(struct __sk_buff *skb, const struct dir
 		len = used;
 	if (len > DIRECT_LEN_MAX)
 		len = DIRECT_LEN_MAX;
-	fill_probe_body(body, p, len - head, next);
+	fill_probe_body(body, p, len - head);
 	/* The header and the body overwrite all that is left of the old packet. */
-	return resize_probe(skb, used, len, body->message.step) || write_probe_ip(skb, p, len, next) ||
+	return resize_probe(skb, used, len, body->message.step) || write_probe_ip(skb, p, len) ||
 	       bpf_skb_store_bytes(skb, L3 + head, body, sizeof(*body), BPF_F_RECOMPUTE_CSUM);
 }
 

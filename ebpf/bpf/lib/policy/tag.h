@@ -11,12 +11,11 @@
 
 #define TAG_PREFIX 0x0673 /* locally administered, unicast */
 
-/* Writes the tag, which only the tunnel carries; returns 0 on success. */
+/* Writes the tag; returns 0 on success. Only the tunnel carries it, but no direct segment needs one. */
 static __always_inline int write_tag(struct __sk_buff *skb, __u32 task)
 {
 	__be16 mac[3] = { bpf_htons(TAG_PREFIX), task, task >> 16 };
 
-	add_mark(skb, MARK_NEEDS_TUNNEL);
 	return bpf_skb_store_bytes(skb, 0, mac, sizeof(mac), 0);
 }
 

@@ -5,7 +5,9 @@ use std::net::IpAddr;
 
 use ipnetwork::{IpNetwork, Ipv4Network};
 use swarmnet_ebpf::abi;
-use swarmnet_model::view::{NetworkItem, Peer, peer};
+use swarmnet_model::network::direct_routing::DirectRoutingMode;
+use swarmnet_model::node::host_network::is_public;
+use swarmnet_model::view::{NetworkItem, Peer, direct_routing, peer};
 
 use crate::dataplane::inputs::Inputs;
 use crate::netlink::link::{Framing, LinkKind};
@@ -17,6 +19,7 @@ const NETWORK_PREFIX_MIN: u8 = 8;
 #[derive(Debug)]
 pub struct DirectRouting<'a> {
     inputs: &'a Inputs,
+    mode: DirectRoutingMode,
     /// `OBSTACLE_*` if this host uses the tunnel with all nodes.
     obstacle: Option<u32>,
     ethernet_devices: BTreeSet<u32>,
@@ -27,7 +30,13 @@ impl<'a> DirectRouting<'a> {
         let links = inputs.snapshot.links.values();
         let ethernet_links = links.filter(|link| link.framing == Framing::Ethernet);
         let ethernet_devices = ethernet_links.map(|link| link.index).collect();
-        Self { inputs, obstacle: obstacle_of_host(inputs), ethernet_devices }
+        let mode = mode_of(inputs);
+        Self { inputs, mode, obstacle: obstacle_of_host(inputs, mode), ethernet_devices }
+    }
+
+    /// True in the mode `auto`, in which direct frames have only private addresses.
+    pub fn is_automatic(&self) -> bool {
+        self.mode == DirectRoutingMode::Auto
     }
 
     /// Returns the device through which direct frames to a node would leave.
@@ -40,7 +49,16 @@ impl<'a> DirectRouting<'a> {
         }
         let device = self.inputs.ways.get(&peer.addr).map(|route| route.ifindex);
         let device = device.filter(|index| self.ethernet_devices.contains(index));
-        device.ok_or(abi::OBSTACLE_NO_ETHERNET)
+        let device = device.ok_or(abi::OBSTACLE_NO_ETHERNET)?;
+        if !self.is_automatic() {
+            Ok(device)
+        } else if is_public(peer.addr) || self.inputs.underlay_addr().is_some_and(is_public) {
+            Err(abi::OBSTACLE_PUBLIC_NODE)
+        } else if self.inputs.without_tunnel_offload.contains(&device) {
+            Ok(device)
+        } else {
+            Err(abi::OBSTACLE_TUNNEL_OFFLOAD)
+        }
     }
 
     /// Returns the VNIs of the networks that may use direct routing. A direct frame does not name its network, so
@@ -56,14 +74,20 @@ impl<'a> DirectRouting<'a> {
     }
 }
 
-fn obstacle_of_host(inputs: &Inputs) -> Option<u32> {
+/// Returns the mode of this node; it is off until the view contains the node.
+pub(super) fn mode_of(inputs: &Inputs) -> DirectRoutingMode {
+    let own = peer(&inputs.view, &inputs.node_id);
+    own.map_or(DirectRoutingMode::Off, |own| direct_routing(&inputs.view, own))
+}
+
+fn obstacle_of_host(inputs: &Inputs, mode: DirectRoutingMode) -> Option<u32> {
     let host = &inputs.snapshot;
-    let Some(own) = peer(&inputs.view, &inputs.node_id).filter(|own| own.routes_directly) else {
+    let Some(own) = inputs.underlay_addr().filter(|_| mode != DirectRoutingMode::Off) else {
         return Some(abi::OBSTACLE_SETTING);
     };
-    if own.addr.is_ipv6() {
+    if own.is_ipv6() {
         Some(abi::OBSTACLE_IPV6)
-    } else if host.holder_of(own.addr).is_none() {
+    } else if host.holder_of(own).is_none() {
         Some(abi::OBSTACLE_NAT)
     } else if host.encrypts || host.protected {
         Some(abi::OBSTACLE_IPSEC)
@@ -129,7 +153,8 @@ fn subnets_of_host(inputs: &Inputs) -> impl Iterator<Item = IpNetwork> {
 mod tests {
     use std::sync::Arc;
 
-    use swarmnet_model::testing;
+    use swarmnet_model::view::Settings;
+    use swarmnet_model::{Item, testing};
 
     use super::*;
     use crate::netlink::addr::Address;
@@ -211,6 +236,28 @@ mod tests {
             device_after(|inputs| uplink(inputs).framing = Framing::Bare),
             Err(abi::OBSTACLE_NO_ETHERNET)
         );
+    }
+
+    #[test]
+    fn only_the_default_needs_private_nodes_and_an_interface_without_tunnel_offload() {
+        let private = node("other", 110);
+        let public = Peer { addr: [203, 0, 113, 110].into(), ..node("public", 120) };
+        let mut inputs = inputs_with([]);
+        let route = inputs.ways[&private.addr];
+        Arc::make_mut(&mut inputs.ways).insert(public.addr, route);
+        let devices = |inputs: &Inputs| {
+            let routing = DirectRouting::of(inputs);
+            (routing.is_automatic(), [&private, &public].map(|peer| routing.device_towards(peer)))
+        };
+        assert_eq!(devices(&inputs), (false, [Ok(UPLINK); 2]));
+
+        let settings = Settings { has_automatic_direct_routing: true, ..testing::settings() };
+        let items = [Item::Settings(settings), Item::Peer(testing::peer("node", 100))];
+        Arc::make_mut(&mut inputs.view).extend(items.map(testing::keyed));
+        let refused = Err(abi::OBSTACLE_PUBLIC_NODE);
+        assert_eq!(devices(&inputs), (true, [Err(abi::OBSTACLE_TUNNEL_OFFLOAD), refused]));
+        inputs.without_tunnel_offload = Arc::new([UPLINK].into());
+        assert_eq!(devices(&inputs), (true, [Ok(UPLINK), refused]));
     }
 
     #[test]

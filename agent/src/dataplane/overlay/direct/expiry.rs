@@ -34,11 +34,6 @@ fn sweep(maps: &Maps, now_ns: u64) -> Result<(), MapError> {
             maps.delete::<DirectSenders>(&key)?;
         }
     }
-    // With a zero, the host's packets need no clock. A probe could overlap the write unless all are refused.
-    let until_ns = maps.get::<DirectUntil>(&0)?.unwrap_or_default();
-    if until_ns != 0 && is_old(until_ns) && direct_nodes(maps)?.is_empty() {
-        maps.set::<DirectUntil>(&0, &0)?;
-    }
     Ok(())
 }
 
@@ -78,17 +73,6 @@ mod tests {
         sweep(&maps, 100 * NS_PER_SECOND).unwrap();
         let left = maps.entries::<DirectSenders>().unwrap();
         assert_eq!(Vec::from_iter(left.into_keys()), [key(90), key(102)]);
-    }
-
-    #[test]
-    fn the_deadline_is_cleared_only_when_no_probe_can_set_it() {
-        let maps = MemoryMaps::new().maps();
-        maps.set::<DirectUntil>(&0, &NS_PER_SECOND).unwrap();
-        for (direct, expected) in [(2, NS_PER_SECOND), (0, 0)] {
-            maps.set::<Nodes>(&3, &Node { direct, ..Node::default() }).unwrap();
-            sweep(&maps, 100 * NS_PER_SECOND).unwrap();
-            assert_eq!(maps.get::<DirectUntil>(&0).unwrap(), Some(expected));
-        }
     }
 
     #[tokio::test(start_paused = true)]
