@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers [setup | reboots] | machines [encryption | floating | move | publish]]
+# usage, as root, after `make package`: vagrant/test.sh [containers [setup | reboots] | machines [encryption | floating | move | public | publish]]
 # containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
 # Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
 # With the word `floating`, the hosts begin with the last release (`tests/build-previous.sh release`; floating.sh).
 # With the word `migrate`, the hosts begin as a Docker swarm, which migrates to swarmnet and back (migrate.sh).
+# With the word `public`, only the swarm at public addresses is tried (encryption.sh).
 # With the word `publish`, the test ends when every node answers for a published service.
 # With the word `reboots`, each host and each engine restarts under load (reboots.sh).
 # With the word `setup`, `swarmnet setup` and install.sh do the installing (setup.sh).

@@ -28,7 +28,7 @@ use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
 
 use crate::activity::Recorder;
-use crate::ca::{self, CaService, CertificateRequest, IsCurrent, IssueError, NodeKey};
+use crate::ca::{self, CaService, CertificateRequest, IssueError, LeaderCheck, NodeKey};
 use crate::control;
 use crate::dispatcher::absences::NodeProbe;
 use crate::dispatcher::connectivity;
@@ -212,11 +212,16 @@ impl Manager {
         let relay = RelayService { relays: self.relays.clone(), tls: tls.clone() };
         let relay = RelayServer::new(relay);
         let group = Arc::clone(&self.group);
-        let is_current: IsCurrent = Box::new(move || {
+        let leader_check: LeaderCheck = Box::new(move || {
             let group = Arc::clone(&group);
-            Box::pin(async move { group.catch_up().await.is_ok() })
+            Box::pin(async move {
+                group.catch_up().await.map_err(|_| match group.leader() {
+                    Leader::Other(other) => ProposeError::NotLeader { leader: Some(other.into()) },
+                    Leader::Own | Leader::Unknown => ProposeError::NotLeader { leader: None },
+                })
+            })
         });
-        let ca = CaServer::new(CaService::new(store.clone(), tls.clone(), is_current));
+        let ca = CaServer::new(CaService::new(store.clone(), tls.clone(), leader_check));
         Routes::new(InterceptedService::new(raft, certified_managers(tls)))
             .add_service(InterceptedService::new(control, only(tls, &[Role::Manager])))
             .add_service(InterceptedService::new(

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use swarmnet_ebpf::abi::{
-    EP_GATEWAY, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_ENCRYPTED, VNI_INTERNAL,
+    ENCRYPTION_OFF, EP_GATEWAY, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_ENCRYPTED, VNI_INTERNAL,
 };
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Unanswered, Vnis};
 use swarmnet_model::view::backends;
@@ -55,6 +55,8 @@ pub struct OverlayPeer {
     /// Public key in the encrypted tunnel, and the time of the last handshake with the node.
     pub public_key: Option<String>,
     pub last_handshake: Option<String>,
+    /// False if only encrypted networks take that tunnel.
+    pub encrypts_all_traffic: bool,
 }
 
 /// Reads maps and files, and makes the view.
@@ -101,6 +103,7 @@ pub fn of(evidence: &Evidence) -> Result<OverlayView, DebugError> {
             silent,
             public_key: key.map(|key| key.to_string()),
             last_handshake: handshake.flatten().map(|time| time.to_string()),
+            encrypts_all_traffic: sends_to.encryption != ENCRYPTION_OFF,
         });
     }
     Ok(OverlayView {
@@ -174,10 +177,14 @@ impl fmt::Display for OverlayView {
         writeln!(f)?;
         let row = |p: &OverlayPeer| {
             let note = if p.silent { " (has not answered a connection)" } else { "" };
+            let scope = if p.encrypts_all_traffic { "all traffic" } else { "only some networks" };
             let encryption = match (&p.public_key, &p.last_handshake) {
+                (None, _) if p.encrypts_all_traffic => {
+                    " (no traffic passes: its key is unknown)".to_owned()
+                }
                 (None, _) => String::new(),
-                (Some(_), None) => " (encrypted: no handshake yet)".to_owned(),
-                (Some(_), Some(time)) => format!(" (encrypted: last handshake {time})"),
+                (Some(_), None) => format!(" ({scope} encrypted: no handshake yet)"),
+                (Some(_), Some(time)) => format!(" ({scope} encrypted: last handshake {time})"),
             };
             vec![p.node.clone(), format!("{}{note}{encryption}", p.address)]
         };

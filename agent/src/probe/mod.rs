@@ -33,6 +33,7 @@ use swarmnet_model::ProbeReport;
 use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
 use swarmnet_model::network::encrypted_mtu;
+use swarmnet_model::network::node_encryption::encrypts_nodes;
 use swarmnet_model::view::{Peer, data_path_port, networks, node_addr, peer, peers};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -112,8 +113,10 @@ async fn report(inputs: &ProbeInputs, number: u64) -> Result<ProbeReport, String
         in_tunnel.filter_map(|network| network.mtu).fold(default, u32::max)
     };
     let default_mtu = *inputs.mtu.borrow();
-    let (mtu, encrypted_mtu) =
-        (mtu_of(false, default_mtu), mtu_of(true, encrypted_mtu(default_mtu)));
+    let mtu = mtu_of(false, default_mtu);
+    // Between encrypting nodes, the clear networks take the encrypted tunnel, too.
+    let carried_mtu = if encrypts_nodes(view) { mtu } else { default_mtu };
+    let encrypted_mtu = mtu_of(true, encrypted_mtu(carried_mtu));
     forget_old(&maps).map_err(|error| error.to_string())?;
     let others = || peers(view).filter(|peer| peer.node_id != received.node_id).cloned();
     let in_ring = others().filter(|peer| peer.node_id > received.node_id).chain(others());

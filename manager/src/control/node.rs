@@ -1,5 +1,6 @@
 //! Pure: node calls: update, remove.
 
+use swarmnet_model::feature::Feature;
 use swarmnet_model::labels::Place;
 use swarmnet_model::{
     Call, CallError, Code, Node, NodeId, NodeSpec, NodeState, Role, Tables, Version, compat,
@@ -57,8 +58,23 @@ fn check_role(tables: &Tables, present: &Node, wanted: Role) -> Result<(), CallE
             let message = format!("node {id} is still being demoted: try again in a moment");
             Err(CallError::manager(Code::FailedPrecondition, message))
         }
+        Role::Manager if would_end_encryption(tables, present) => {
+            let host = present.hostname();
+            let message = format!(
+                "node {host} cannot manage a swarm that encrypts its traffic: upgrade swarmnet there"
+            );
+            Err(CallError::manager(Code::FailedPrecondition, message))
+        }
         Role::Worker | Role::Manager => Ok(()),
     }
+}
+
+/// True if the node, as the leader, would send views that turn the encryption between nodes off.
+fn would_end_encryption(tables: &Tables, node: &Node) -> bool {
+    let mode = tables.encryption_mode();
+    !node.supports(Feature::EncryptedNodes)
+        && tables.require(Feature::EncryptedNodes).is_ok()
+        && tables.nodes.values().any(|other| mode.applies_to(other.data_path_addr()))
 }
 
 fn managers(tables: &Tables) -> usize {
@@ -179,6 +195,14 @@ mod tests {
         );
         let two = format!("{GIVEN}\nnode m2 manager");
         assert_eq!(updated(&two, "m1", 1, to(Role::Worker)), "fine");
+    }
+
+    #[test]
+    fn the_previous_release_may_not_manage_a_swarm_that_encrypts() {
+        let promoted = |nodes: &str| updated(nodes, "n1", 1, |spec| spec.role = Role::Manager);
+        assert_eq!(promoted("node m1 manager\nnode n1 level=38"), "fine");
+        let refusal = promoted("node m1 manager data-path=203.0.113.1\nnode n1 level=38");
+        assert!(refusal.ends_with("upgrade swarmnet there"), "{refusal}");
     }
 
     #[test]

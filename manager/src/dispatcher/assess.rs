@@ -41,13 +41,14 @@ pub(super) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, ProbeReport
         let others = nodes.iter().filter(|to| to.id != from.id && is_up(scope, &to.id));
         for to in others {
             let clear = NodePair { from, to, port, encrypted: false };
-            let mut tested = if sends_encrypted(scope, &clear, report) {
+            let is_encrypted = sends_encrypted(scope, &clear, report);
+            let mut tested = if is_encrypted {
                 encrypted_path(scope, &clear, report)
             } else {
                 path(&clear, report, found)
             };
             tested.problem = tested.problem.or_else(|| encrypted_problem(scope, &clear, report));
-            tested.routing = routing(scope.tables, found, from, to);
+            tested.routing = Some(routing(scope.tables, found, from, to, is_encrypted));
             paths.push(tested);
         }
     }

@@ -111,7 +111,7 @@ pub struct PathTested {
     /// Largest packet that arrived in one piece.
     pub largest: u32,
     pub problem: Option<Problem>,
-    /// `None` while direct routing is off.
+    /// `None` from a manager of swarmnet 0.5 while direct routing is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routing: Option<PathRouting>,
 }

@@ -72,7 +72,7 @@ fn the_reference_has_every_command() {
 
 #[test]
 fn the_reference_has_every_option() {
-    let intro = "All options except `--config` and `--cleanup` can be set in `/etc/swarmnet/swarmnet.toml`, as in `log = \"debug\"`: \
+    let intro = "All options except `--config`, `--cleanup` and `--replace-addr` can be set in `/etc/swarmnet/swarmnet.toml`, as in `log = \"debug\"`: \
                  [how to set options](installation.md#options).";
     let table = table(built().find_subcommand("daemon").unwrap());
     let page = format!("# Options of the daemon\n\n{NOTE}\n\n{intro}\n{table}");

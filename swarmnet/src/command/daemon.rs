@@ -10,6 +10,7 @@ use crate::config::firewall_mode;
 use crate::config::{self, Config};
 use crate::daemon::cleanup;
 use crate::docker_socket::{DockerSocket, SocketHolder};
+use crate::node::lost_address;
 use crate::process::telemetry;
 use crate::sockets::plugin_standby::{self, StandbyStart};
 use crate::{daemon, files, sockets};
@@ -19,6 +20,11 @@ use crate::{daemon, files, sockets};
 const THREADS_MIN: usize = 4;
 
 pub(super) fn run(args: DaemonArgs) -> anyhow::Result<()> {
+    if let [old, new] = args.replace_addr[..] {
+        lost_address::replace(&Config::load(&args)?.state_dir, old, new)?;
+        println!("This node uses {new} once the daemon restarts: systemctl restart swarmnet");
+        return Ok(());
+    }
     let plugin = sockets::copy_of_plugin();
     let result = run_whole(&args);
     if result.is_err() {

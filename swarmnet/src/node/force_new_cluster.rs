@@ -66,7 +66,9 @@ async fn change_files(
         // A data path address that was the node's address has gone with it.
         let own = changed.own_addr();
         let data_path = new.data_path.or(changed.data_path.filter(|addr| Some(*addr) != own));
-        changed = NodeFile { raft_id: changed.raft_id, data_path, ..new };
+        let kept = changed.data_place.filter(|place| data_path == Some(place.addr.into()));
+        let data_place = new.data_place.or(kept);
+        changed = NodeFile { raft_id: changed.raft_id, data_path, data_place, ..new };
     }
     let raft_id = changed.raft_id.context("this node has no manager")?;
     let addr = changed.own_control_addr().context("no advertise address is known")?;

@@ -18,12 +18,14 @@
 //!            └─ docker swarm leave ─ leave ──► outside
 //! ```
 //!
-//! `advertise` and `interfaces` choose the node's addresses; `texts` has the errors for users.
+//! `advertise` and `interfaces` choose the node's addresses, `device_address` and `lost_address` handle
+//! their changes, and `texts` has the errors for users.
 
 mod advertise;
 mod agent_role;
 mod calls;
 mod checks;
+mod device_address;
 mod file;
 mod force_new_cluster;
 mod identity;
@@ -33,6 +35,7 @@ mod join;
 mod join_encryption;
 mod leave;
 mod locking;
+pub(crate) mod lost_address;
 mod manager_role;
 mod member;
 mod new_cluster;

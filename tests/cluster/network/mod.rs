@@ -39,6 +39,8 @@ pub(crate) const CASES: &[Case] = &[
     full("names_are_found_at_dockers_address", Shared(names::dockers_address_is_the_resolvers)).matrix(),
     full("names_a_task_finds_its_own_address_first", Shared(names::a_task_finds_its_own_address_first)).matrix(),
     full("a_stack_runs_encrypted_or_says_why_not", Shared(encryption::a_stack_runs_encrypted_or_says_why_not)),
+    full("a_public_node_joins_only_if_it_can_encrypt", OwnLab(encryption::a_public_node_joins_only_if_it_can_encrypt)).in_a_cloud(),
+    full("an_upgrade_at_public_addresses_loses_no_connection", Upgrade(encryption::an_upgrade_at_public_addresses_loses_no_connection)).in_a_cloud(),
     gate("ipv6_networks_carry_both_versions", Shared(ipv6_networks::carry_both_versions)).also_with(Awkward).also_with(Mixed),
     full("ipv6_servers_form_a_swarm", Destructive(ipv6_servers::form_a_swarm)),
     full("a_service_on_the_host_network_listens_on_its_nodes", Shared(own_networks::a_service_on_the_host_network_listens_on_its_nodes)),

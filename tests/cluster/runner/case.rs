@@ -118,8 +118,7 @@ impl Case {
 
     /// Omits the case in a variant that contradicts its premise. A fault of swarmnet is no reason.
     ///
-    /// If this takes the case out of the harsh run, the matrix tries it with only direct routing, and on
-    /// awkward hosts without it.
+    /// If this takes the case out of the harsh run, the matrix tries it on awkward hosts without tap NICs.
     pub(crate) const fn not_with(mut self, variant: Variant, reason: &'static str) -> Self {
         self.exclusions[variant as usize] = Some(reason);
         self

@@ -301,6 +301,7 @@ mod tests {
             resolver: "swd1".to_owned(),
             snapshot: Arc::default(),
             ways: Arc::default(),
+            without_tunnel_offload: Arc::default(),
             routes6: None,
             cookies: Arc::default(),
             host_cookie: 1,

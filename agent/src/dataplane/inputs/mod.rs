@@ -52,6 +52,8 @@ pub struct Inputs {
     /// Routes to the other nodes, by their address; also the route to this node's own address if no
     /// device has that address.
     pub ways: Arc<BTreeMap<IpAddr, ResolvedRoute>>,
+    /// Devices of these routes that have no tunnel offload; empty unless direct routing has the mode `auto`.
+    pub without_tunnel_offload: Arc<BTreeSet<u32>>,
     /// IPv6 routes of the host; `None` if they are not needed, or not known.
     pub routes6: Option<Arc<[Route6]>>,
 }
@@ -214,6 +216,7 @@ impl Inputs {
             numbers: Arc::default(),
             has_cgroup2: true,
             ways: Arc::default(),
+            without_tunnel_offload: Arc::default(),
             routes6: None,
         }
     }

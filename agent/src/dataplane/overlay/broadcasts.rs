@@ -39,7 +39,7 @@ const PACKET_MAX: usize = 9_000;
 const SENT_MAX: usize = 10_000;
 /// Pause after a failed reading, so that a lasting failure costs nothing.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Time for which the nodes of a network count, although the view may have changed.
+/// Time for which the nodes of a network count. Another swarm may repeat the generation of a view.
 const SERVERS_VALID: Duration = Duration::from_secs(1);
 
 /// Node that gets a copy.
@@ -55,12 +55,17 @@ struct Member {
 struct MemberNodes {
     by_vni: BTreeMap<u32, Vec<Member>>,
     read: Option<Instant>,
+    /// Generation of the view that was read. A later one may demand encryption.
+    generation: u64,
 }
 
 impl MemberNodes {
     fn of(&mut self, vni: u32, received: &ReceivedView) -> &[Member] {
-        if self.read.is_none_or(|read| read.elapsed() > SERVERS_VALID) {
-            *self = Self { read: Some(Instant::now()), ..Self::default() };
+        let generation = received.generation();
+        if generation != self.generation
+            || self.read.is_none_or(|read| read.elapsed() > SERVERS_VALID)
+        {
+            *self = Self { read: Some(Instant::now()), generation, ..Self::default() };
         }
         self.by_vni.entry(vni).or_insert_with(|| member_nodes(vni, received))
     }

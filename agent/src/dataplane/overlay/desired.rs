@@ -44,6 +44,10 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
     let narrowest_mtu =
         if encrypts_nodes(&inputs.view) { encrypted_mtu(clear_mtu) } else { clear_mtu };
     state.nodes.insert(0, Node { mtu: narrowest_mtu, ..node(own, source) });
+    // The MTU option of a network tells of a narrow path. Containers from before the encryption learn it by ICMP.
+    let clear_networks = inputs.networks().filter(|network| !network.encrypted);
+    let narrowest_clear_network =
+        clear_networks.filter_map(|network| network.mtu).fold(clear_mtu, u32::min);
     let uplinks = encapsulating_uplinks(inputs);
     let direct_routing = allowed::DirectRouting::of(inputs);
     for peer in inputs.peers() {
@@ -66,7 +70,7 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
             }
         } else {
             // Without an uplink and a direct device, every frame takes `to_vxlan`, which encrypts it.
-            node.mtu = encrypted_mtu(clear_mtu);
+            node.mtu = encrypted_mtu(narrowest_clear_network);
             node.obstacle = abi::OBSTACLE_ENCRYPTED;
         }
         state.nodes.insert(*index, node);

@@ -156,6 +156,7 @@ impl World {
             numbers: Arc::default(),
             has_cgroup2: true,
             ways: Default::default(),
+            without_tunnel_offload: Arc::default(),
             routes6: None,
         }
     }
