@@ -203,7 +203,7 @@ pub const REASONS: &[Reason] = &[
     reason(
         32,
         "ENCRYPT_REQUIRED",
-        "a packet of an encrypted network has no encrypted tunnel, or came without encryption",
+        "a packet that must be encrypted has no encrypted tunnel, or came without encryption",
         "`swarmnet status` lists nodes that cannot encrypt; otherwise a machine is impersonating a node",
     ),
     reason(

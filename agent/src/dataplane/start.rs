@@ -29,6 +29,7 @@ use crate::dns::{self, Table};
 use crate::etc_files::TaskFiles;
 use crate::firewall::read::foreign::{FirewallMode, ForeignRules};
 use crate::floating::{self};
+use crate::managers::received_view::ReceivedView;
 use crate::plugin::wire_up::Plugin;
 use crate::probe::{self, ProbeInputs, TestRequest};
 use crate::wiring::commands::ReconcileChannels;
@@ -93,8 +94,7 @@ impl DataPlane {
         });
         let plane = Self { inner };
         plane.serve_plugin(config.plugin_listener, &published, config.node_rules.ipv6_egress);
-        let Inner { stop, tasks, .. } = &*plane.inner;
-        tasks.spawn(broadcasts::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
+        plane.relay_broadcasts(Arc::clone(&resolver), views_rx.clone());
         let host_changed = Arc::new(Notify::new());
         let parts = ReconcilerParts {
             views: views_rx.clone(),
@@ -135,6 +135,15 @@ impl DataPlane {
         let mtu = published.mtu.subscribe();
         let outside_mtu = published.outside_mtu.subscribe();
         plugin.start(listener, Plugin { journal, views, commands, mtu, outside_mtu, ipv6_egress });
+    }
+
+    fn relay_broadcasts(
+        &self,
+        resolver: Arc<Namespace>,
+        views: watch::Receiver<Option<ReceivedView>>,
+    ) {
+        let Inner { stop, tasks, .. } = &*self.inner;
+        tasks.spawn(broadcasts::run(resolver, views, stop.child_token()));
     }
 
     /// Starts the agent's loops for direct routing.

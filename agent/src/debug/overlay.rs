@@ -177,7 +177,11 @@ impl fmt::Display for OverlayView {
         writeln!(f)?;
         let row = |p: &OverlayPeer| {
             let note = if p.silent { " (has not answered a connection)" } else { "" };
-            let scope = if p.encrypts_all_traffic { "all traffic" } else { "only some networks" };
+            let scope = if p.encrypts_all_traffic {
+                "all traffic"
+            } else {
+                "only networks with the option"
+            };
             let encryption = match (&p.public_key, &p.last_handshake) {
                 (None, _) if p.encrypts_all_traffic => {
                     " (no traffic passes: its key is unknown)".to_owned()

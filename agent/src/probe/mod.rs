@@ -25,10 +25,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream;
-use swarmnet_ebpf::abi::{Be32, ENCRYPTION_OFF, NODE_ENCRYPTED};
+use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED};
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::inject::Injector;
-use swarmnet_ebpf::map::{Heard, MapError, Maps, Nodes, Peers, Probes};
+use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
 use swarmnet_model::ProbeReport;
 use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
@@ -149,9 +149,7 @@ async fn report(inputs: &ProbeInputs, number: u64) -> Result<ProbeReport, String
 
 /// True if the programs encrypt all traffic to a node.
 fn is_encrypted(maps: &Maps, peer: &Peer) -> bool {
-    let index = maps.get::<Peers>(&Be32::new(node_alias(peer.addr))).ok().flatten();
-    let entry = index.and_then(|index| maps.get::<Nodes>(&index.node).ok()?);
-    entry.is_some_and(|node| node.encryption != ENCRYPTION_OFF)
+    direct::Destination::find(maps, peer.addr).is_some_and(|node| node.is_encrypted())
 }
 
 async fn test_all(settings: path::TestSettings, peers: Vec<Peer>) -> Vec<PathFound> {

@@ -87,7 +87,7 @@ pub(crate) struct DaemonArgs {
     /// Whether the node's firewall filters published ports [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_FIREWALL", ignore_case = true)]
     pub(crate) firewall: Option<Firewall>,
-    /// UDP port for encrypted networks [default: 7946]
+    /// UDP port of WireGuard, for encryption between nodes [default: 7946]
     #[arg(long, value_name = "PORT", env = "SWARMNET_ENCRYPTION_PORT")]
     pub(crate) encryption_port: Option<String>,
     /// Let new containers reach external IPv6 addresses; enables IPv6 forwarding [default: false]

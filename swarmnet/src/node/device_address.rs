@@ -102,8 +102,7 @@ impl DeviceAddress {
     /// True if the address probably serves the same network as this one.
     fn is_related(&self, device: &str, network: Ipv4Network) -> bool {
         let exposes_node = is_public(network.ip().into()) && !is_public(self.addr.into());
-        let was_only_address = self.beside.is_empty();
-        !exposes_node && (device == self.device || network.contains(self.addr) || was_only_address)
+        !exposes_node && (device == self.device || network.contains(self.addr))
     }
 
     /// Returns the record of the address that replaces this one; `None` if the host lacks it.
@@ -175,8 +174,7 @@ mod tests {
         let both = "eth0=10.20.20.100/24 br9=10.20.20.101/24";
         assert_eq!(successor(&[ALONE, both, "br9=10.20.20.101/24"]), NEW);
         let renamed = "ens18=192.168.1.5/24 docker0=172.17.0.1/16";
-        assert_eq!(successor(&[ALONE, renamed]), Some([192, 168, 1, 5].into()));
-        assert_eq!(successor(&[WITH_VPN, renamed]), None, "it may be the VPN");
+        assert_eq!(successor(&[ALONE, renamed]), None, "it may be a new network");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::agent_role::{AgentParts, AgentRole, Agents, ManagerAddresses};
+use super::device_address::DeviceAddress;
 use super::file::NodeFile;
 use super::identity::IdentityFiles;
 use super::manager_role::ManagerRole;
@@ -310,6 +311,15 @@ async fn start_manager(
     probe: NodeProbe,
 ) -> anyhow::Result<ManagerRole> {
     let state_dir = files.state_dir();
+    // A worker without an advertise address follows its route, and so does such a manager while its old address exists.
+    let has_moved =
+        |place: &DeviceAddress| file.own_control_addr().is_some_and(|own| own.ip() != place.addr);
+    if file.advertise.is_none()
+        && (file.raft_id.is_none() || file.place.as_ref().is_some_and(has_moved))
+    {
+        file.change(state_dir, |file| file.place = None)?;
+        file.refresh_addresses(state_dir);
+    }
     let own = file.own_control_addr().context("no advertise address is known")?.to_string();
     if let Some(own) = file.translated_manager() {
         tls.set_own_manager(own);
@@ -367,14 +377,7 @@ async fn place_in_raft(
             Some(Ok(_)) | None => return Ok(known),
         },
     };
-    file.change(state_dir, |file| {
-        file.raft_id = Some(given);
-        // As a worker, the node may have gone on with another address than the stored one.
-        if file.advertise.is_none() {
-            file.place = None;
-        }
-    })?;
-    file.refresh_addresses(state_dir);
+    file.change(state_dir, |file| file.raft_id = Some(given))?;
     Ok(given)
 }
 

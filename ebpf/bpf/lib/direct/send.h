@@ -11,8 +11,8 @@
 #include "lib/direct/pause.h"
 #include "lib/direct/receive.h"
 
-/* Shortest frame that starts a probe. Older kernels take no frame of that length in a test run. */
-#define BULK_BYTES_MIN (swn_test ? 2048 : 8192)
+/* Shortest frame that starts a probe: more than TCP's first window. Older kernels take no such frame in a test run. */
+#define BULK_BYTES_MIN (swn_test ? 2048 : 16384)
 
 /* True for a long train of segments. Only those gain much without the tunnel. */
 static __always_inline int is_bulk_data(struct __sk_buff *skb)
@@ -33,7 +33,15 @@ CHECKED_ONCE int claim_direct_probe(const struct direct_key *wanted, __u32 is_va
 		return 0;
 	key = *wanted;
 	pause = pause_of(key.node);
-	if (!pause || (!is_valid && now < pause->until_ns) || !direct_probe_allowed(is_valid))
+	if (!pause)
+		return 0;
+	if (!is_valid && now < pause->until_ns) {
+		path = table_lookup(direct_paths, &key);
+		if (path) /* the connectivity test lists the paths that have failed recently */
+			path->next_probe_ns = now;
+		return 0;
+	}
+	if (!direct_probe_allowed(is_valid))
 		return 0;
 	path = find_or_add_path(&key);
 	if (!path)

@@ -50,11 +50,14 @@ impl<'a> DirectRouting<'a> {
         let device = self.inputs.ways.get(&peer.addr).map(|route| route.ifindex);
         let device = device.filter(|index| self.ethernet_devices.contains(index));
         let device = device.ok_or(abi::OBSTACLE_NO_ETHERNET)?;
+        // Without checksum offload, the VXLAN device segments every packet itself.
+        let segments_in_software = self.inputs.snapshot.spoils_checksums
+            || self.inputs.without_tunnel_offload.contains(&device);
         if !self.is_automatic() {
             Ok(device)
         } else if is_public(peer.addr) || self.inputs.underlay_addr().is_some_and(is_public) {
             Err(abi::OBSTACLE_PUBLIC_NODE)
-        } else if self.inputs.without_tunnel_offload.contains(&device) {
+        } else if segments_in_software {
             Ok(device)
         } else {
             Err(abi::OBSTACLE_TUNNEL_OFFLOAD)
