@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, gateway6, task_mac};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::encrypted_mtu;
-use swarmnet_model::network::node_encryption::encrypts_nodes;
+use swarmnet_model::rules::node_encryption::encrypts_nodes;
 use swarmnet_model::view::{NetworkItem, assigned, network};
 use swarmnet_model::{ItemKey, NetworkId, TaskId};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -33,7 +33,7 @@ use swarmnet_model::ProbeReport;
 use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
 use swarmnet_model::network::encrypted_mtu;
-use swarmnet_model::network::node_encryption::encrypts_nodes;
+use swarmnet_model::rules::node_encryption::encrypts_nodes;
 use swarmnet_model::view::{Peer, data_path_port, networks, node_addr, peer, peers};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};

@@ -5,8 +5,8 @@
 use std::net::IpAddr;
 
 use swarmnet_model::feature::Feature;
+use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::name::short_list;
-use swarmnet_model::network::node_encryption::EncryptionMode;
 use swarmnet_model::{Node, NodeState, Tables};
 use swarmnet_proto::v1::EncryptionNeed;
 

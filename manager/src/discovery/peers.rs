@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use swarmnet_model::Constraint;
+use swarmnet_model::labels::network_modes::DirectRoutingMode;
 use swarmnet_model::limits::FLOATING_STANDBYS_MAX;
-use swarmnet_model::network::direct_routing::DirectRoutingMode;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
     Availability, Item, ItemKey, Node, NodeId, NodeState, NodeView, Service, Tables, Timestamp,

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::network::direct_routing::DirectRoutingMode;
+use swarmnet_model::labels::network_modes::{DirectRoutingMode, EncryptionMode};
 use swarmnet_model::network::encryption::EncryptionScope;
-use swarmnet_model::network::node_encryption::EncryptionMode;
 use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};

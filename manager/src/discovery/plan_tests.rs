@@ -5,9 +5,10 @@ use std::fmt::Write as _;
 use expect_test::{Expect, expect};
 use swarmnet_model::feature::Level;
 use swarmnet_model::labels::ENCRYPTION;
-use swarmnet_model::network::node_encryption::{PairEncryption, Switch};
+use swarmnet_model::rules::node_encryption::PairEncryption;
 use swarmnet_model::task::NetworkAttachmentSpec;
 use swarmnet_model::testing::edit_task;
+use swarmnet_model::view::Switch;
 use swarmnet_model::view::{backends, peer};
 use swarmnet_model::{
     Attachment, Cluster, DesiredState, NetworkSpec, Node, NodeDescription, NodeId, NodeSpec,

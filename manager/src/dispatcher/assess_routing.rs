@@ -6,7 +6,7 @@ use swarmnet_model::diagnostics::connectivity::{NodeTested, ProbeReport};
 use swarmnet_model::diagnostics::routing::{
     Cause, Exception, ExceptionFound, Obstacle, PathRouting, Routing, RoutingFound,
 };
-use swarmnet_model::network::direct_routing::DirectRoutingMode;
+use swarmnet_model::labels::network_modes::DirectRoutingMode;
 use swarmnet_model::{NodeId, Tables};
 
 /// Returns the way from one node to another. `is_encrypted`: all traffic of this path is encrypted.

@@ -7,7 +7,7 @@ use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::feature::Feature;
 use swarmnet_model::name::short_list;
 use swarmnet_model::network::encryption::{ENCRYPTION_PORT, EncryptionScope};
-use swarmnet_model::network::node_encryption::PairEncryption;
+use swarmnet_model::rules::node_encryption::PairEncryption;
 use swarmnet_model::{Node, NodeState, Tables};
 
 const EFFECT: &str = "tasks of encrypted networks do not run there, and their published ports \

@@ -1,9 +1,9 @@
-//! Pure: keeps the list of the nodes that may still talk in clear text; see [`swarmnet_model::network::node_encryption`].
+//! Pure: keeps the list of the nodes that may still talk in clear text; see [`swarmnet_model::rules::node_encryption`].
 
 use std::collections::BTreeSet;
 
 use swarmnet_model::feature::Feature;
-use swarmnet_model::network::node_encryption::EncryptionMode;
+use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::{Cluster, IdSource, Node, NodeId, NodeReason, Tables, Timestamp};
 
 use crate::plan::Plan;
@@ -70,7 +70,7 @@ mod tests {
     use std::sync::Arc;
 
     use swarmnet_model::labels::ENCRYPTION;
-    use swarmnet_model::network::node_encryption::PairEncryption;
+    use swarmnet_model::rules::node_encryption::PairEncryption;
 
     use super::*;
     use crate::world::World;

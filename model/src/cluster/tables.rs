@@ -15,6 +15,7 @@ use crate::cluster::tasks::Tasks;
 use crate::cluster::volumes::VolumeRecords;
 use crate::id::{FileObjectId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::labels::SwarmOptions;
+use crate::labels::network_modes::DirectRoutingMode;
 use crate::network::Network;
 use crate::network::encryption::EncryptionScope;
 use crate::network::node_network::NodeNetwork;
@@ -204,6 +205,11 @@ impl Tables {
     /// Returns the network that represents the routing mesh.
     pub fn ingress_network(&self) -> Option<&Arc<Network>> {
         self.kept_networks().find(|network| network.spec.ingress)
+    }
+
+    /// Returns the setting `network.direct-routing`.
+    pub fn direct_routing(&self) -> DirectRoutingMode {
+        self.swarm_options().direct_routing.unwrap_or(DirectRoutingMode::Auto)
     }
 
     /// Returns the parts of the swarm that are encrypted. A removed network counts until its last

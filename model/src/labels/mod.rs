@@ -9,6 +9,7 @@ pub mod compose;
 pub mod container;
 pub mod egress_source;
 mod label;
+pub mod network_modes;
 mod options;
 mod parsed;
 mod place;

@@ -13,6 +13,7 @@ use super::after::{self, Dependency};
 use super::bandwidth::Rate;
 use super::container::{self, Devices, GpuRequest};
 use super::label::{Label, Labels};
+use super::network_modes::{DirectRoutingMode, EncryptionMode};
 use super::parsed::{Field, LabelReport};
 use super::policy::{self, Entry, Isolation, Mode};
 use super::port_addresses::AddressesByPort;
@@ -22,8 +23,6 @@ use crate::constraint::Constraint;
 use crate::finding_code::FindingCode;
 use crate::labels::egress_source::EgressSource;
 use crate::locality::Locality;
-use crate::network::direct_routing::DirectRoutingMode;
-use crate::network::node_encryption::EncryptionMode;
 use crate::spelling::{duration, joined_at, keyword, list};
 
 pub const PREFIX: &str = "swarmnet.";

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use ipnetwork::{IpNetwork, Ipv4Network};
 
+use super::network_modes::{DirectRoutingMode, EncryptionMode};
 use crate::constraint::Constraint;
 use crate::defaults::ORPHAN_AFTER;
 use crate::finding_code::FindingCode;
 use crate::limits::PREFIXES_PER_RULE_MAX;
 use crate::locality::Locality;
 use crate::name::closest;
-use crate::network::direct_routing::DirectRoutingMode;
-use crate::network::node_encryption::EncryptionMode;
 use crate::{moment, spelling};
 
 /// Prefix that contains no client and no address of a node.

@@ -3,11 +3,9 @@
 pub mod address_range;
 pub mod bans;
 mod block_list;
-pub mod direct_routing;
 pub mod dual_stack;
 pub mod encryption;
 pub mod endpoint;
-pub mod node_encryption;
 pub mod node_network;
 pub mod node_port;
 pub mod port;

@@ -8,6 +8,7 @@ mod feature_gate;
 pub mod fixed_address;
 pub mod job_runs;
 pub mod local_volumes;
+pub mod node_encryption;
 pub mod private_ports;
 pub mod scale_up;
 pub mod service_images;

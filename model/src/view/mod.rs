@@ -24,13 +24,12 @@ use crate::clock::Timestamp;
 use crate::defaults::DATA_PATH_PORT;
 use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::labels::egress_source::SourceNetwork;
+use crate::labels::network_modes::{DirectRoutingMode, EncryptionMode};
 use crate::labels::{NetworkLabels, ServiceLabels};
 use crate::locality::Locality;
 use crate::network::Subnet;
-use crate::network::direct_routing::DirectRoutingMode;
 use crate::network::encryption::{EncryptionScope, TunnelKey};
 use crate::network::endpoint::{Attachment, EndpointMode, PublishedPort, Vip};
-use crate::network::node_encryption::{EncryptionMode, Switch};
 use crate::network::publish::PublishRules;
 use crate::network::vni::Vni;
 use crate::secrets::secret_text::SecretText;
@@ -122,6 +121,15 @@ pub struct Peer {
     /// True if direct routing has the mode `true`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub routes_directly: bool,
+}
+
+/// Progress of a node that may still talk in clear text.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Switch {
+    /// False while the node runs the previous release.
+    pub is_supported: bool,
+    /// As [`crate::NodeDescription::encrypted_peers`].
+    pub encrypted_peers: BTreeSet<NodeId>,
 }
 
 /// Network on which this node has a task or a standalone container.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use swarmnet_model::NodeId;
-use swarmnet_model::network::node_encryption::PairEncryption;
+use swarmnet_model::rules::node_encryption::PairEncryption;
 use swarmnet_model::view::{Peer, peer};
 
 use crate::dataplane::inputs::Inputs;

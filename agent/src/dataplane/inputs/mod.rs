@@ -16,7 +16,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi;
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::encryption::EncryptionScope;
-use swarmnet_model::network::node_encryption::encrypts_nodes;
+use swarmnet_model::rules::node_encryption::encrypts_nodes;
 use swarmnet_model::view::{
     AssignedTask, NetworkItem, Peer, ServiceItem, assigned, data_path_port, encryption_scope,
     network, networks, node_addr, peer, peers, service, services, tasks,

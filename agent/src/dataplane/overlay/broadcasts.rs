@@ -14,7 +14,7 @@ use socket2::{Domain, Socket, Type};
 use swarmnet_ebpf::abi::{ETH_FLOOD, TOS_OF_CLEAR_TUNNEL};
 use swarmnet_ebpf::netns;
 use swarmnet_model::Protocol;
-use swarmnet_model::network::node_encryption::PairEncryption;
+use swarmnet_model::rules::node_encryption::PairEncryption;
 use swarmnet_model::view::{Peer, backends, data_path_port, networks, node_addr, peer, peers};
 use tokio::net::UdpSocket;
 use tokio::sync::watch;

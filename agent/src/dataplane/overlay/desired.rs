@@ -7,7 +7,7 @@ use swarmnet_ebpf::abi::{self, Be32, Be128, Ep, EpKey, Node, Peer, VniValue};
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::network::encrypted_mtu;
-use swarmnet_model::network::node_encryption::{PairEncryption, encrypts_nodes};
+use swarmnet_model::rules::node_encryption::{PairEncryption, encrypts_nodes};
 use swarmnet_model::view::NetworkItem;
 
 use super::direct::allowed;

@@ -7,7 +7,7 @@ use swarmnet_docker_client::objects::Swarm;
 use swarmnet_model::Role;
 use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 use swarmnet_model::labels::SwarmLabels;
-use swarmnet_model::network::node_encryption::EncryptionMode;
+use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::node::host_network::is_public;
 
 use super::apply::Setup;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnetwork::{IpNetwork, Ipv4Network};
 use swarmnet_ebpf::abi;
-use swarmnet_model::network::direct_routing::DirectRoutingMode;
+use swarmnet_model::labels::network_modes::DirectRoutingMode;
 use swarmnet_model::node::host_network::is_public;
 use swarmnet_model::view::{NetworkItem, Peer, direct_routing, peer};
 

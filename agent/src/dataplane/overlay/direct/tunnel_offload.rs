@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use swarmnet_ebpf::offload::has_tunnel_segmentation;
-use swarmnet_model::network::direct_routing::DirectRoutingMode;
+use swarmnet_model::labels::network_modes::DirectRoutingMode;
 use tokio::task::spawn_blocking;
 
 use super::allowed::mode_of;

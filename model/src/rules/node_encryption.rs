@@ -4,28 +4,15 @@
 //! encrypt when it has a handshake with the other one, and reports that. After both reports, clear text is refused.
 //! The managers list these nodes in [`crate::Cluster::switching_nodes`]. All other pairs never use clear text.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
-
-use serde::{Deserialize, Serialize};
 
 use crate::cluster::tables::Tables;
 use crate::feature::Feature;
 use crate::id::NodeId;
+use crate::labels::network_modes::EncryptionMode;
 use crate::node::Node;
 use crate::node::host_network::is_public;
-use crate::view::{NodeView, Peer, encryption_mode, peers};
-
-/// Value of the setting `network.encryption`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EncryptionMode {
-    Auto,
-    Always,
-    /// Also the mode in a view from the previous release.
-    #[default]
-    Never,
-}
+use crate::view::{NodeView, Peer, Switch, encryption_mode, peers};
 
 impl EncryptionMode {
     /// True if a node with this data path address encrypts its traffic with all other nodes.
@@ -41,15 +28,6 @@ impl EncryptionMode {
     pub fn applies_between(self, first: IpAddr, second: IpAddr) -> bool {
         self.applies_to(first) || self.applies_to(second)
     }
-}
-
-/// Progress of a node that may still talk in clear text.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Switch {
-    /// False while the node runs the previous release.
-    pub is_supported: bool,
-    /// As [`crate::NodeDescription::encrypted_peers`].
-    pub encrypted_peers: BTreeSet<NodeId>,
 }
 
 /// Encryption of the traffic that one node sends to another one.
