@@ -13,8 +13,8 @@ use swarmnet_agent::probe::frame::encapsulated;
 use swarmnet_agent::wiring::Wiring as _;
 use swarmnet_ebpf::abi::VMAC;
 use swarmnet_ebpf::netns;
+use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::network::encryption::NodeEncryption;
-use swarmnet_model::network::node_encryption::EncryptionMode;
 
 use server::{Container, Server};
 use swarm::{A, B, DATA_PATH_PORT, SECRET_VNI, SecretNetwork, Swarm, wait_for};

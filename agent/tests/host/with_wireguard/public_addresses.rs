@@ -4,7 +4,8 @@ use std::net::{TcpStream, UdpSocket};
 
 use swarmnet_agent::wiring::Wiring as _;
 use swarmnet_ebpf::netns;
-use swarmnet_model::network::node_encryption::{EncryptionMode, Switch};
+use swarmnet_model::labels::network_modes::EncryptionMode;
+use swarmnet_model::view::Switch;
 
 use super::server::Container;
 use super::swarm::{A, B, DATA_PATH_PORT, SecretNetwork, Swarm, wait_for};
@@ -39,12 +40,13 @@ fn an_upgraded_swarm_switches_to_encryption_and_never_back() {
     println!("switch");
     connections_outlive_the_switch(&mut scene, &streams);
     // Both servers stay listed as switching until the last step, so only their reports forbid clear text.
-    let steps: [(&str, Step); 7] = [
+    let steps: [(&str, Step); 8] = [
         ("traffic", all_kinds_of_traffic_are_encrypted),
         ("forged frames", plain_vxlan_of_the_peer_is_refused),
         ("new container", a_new_container_has_room_for_wireguard),
         ("stopped daemon", connections_need_no_daemon),
         ("damages", connections_outlive_damages),
+        ("input rules", input_rules_decide_on_the_published_port),
         ("reboot", a_server_encrypts_from_its_stored_view),
         ("floating address", the_servers_elect_a_holder),
     ];
@@ -112,7 +114,7 @@ fn connections_outlive_the_switch(scene: &mut Scene, streams: &[TcpStream]) {
     swarm.manage_until("the views have both reports", |swarm| {
         encrypting_servers(swarm.switches.clone()) == 2
     });
-    // The agent sends broadcasts itself, and may know its peers for a second. Only an encrypted one is answered now.
+    // The agent sends broadcasts itself. Only an encrypted one is answered now.
     wait_for("a broadcast", || is_echoed(&scene.client, BROADCAST, SECRET));
     scene.swarm.wire.forget();
 }
@@ -167,6 +169,26 @@ fn connections_outlive_damages(scene: &mut Scene, streams: &[TcpStream]) {
         scene.wait_for_answers();
         streams.iter().for_each(exchange);
     }
+}
+
+/// Only this step passes a client through the input hook on Debian's kernels.
+fn input_rules_decide_on_the_published_port(scene: &mut Scene, streams: &[TcpStream]) {
+    let server = &scene.swarm.servers[A];
+    server.shell(
+        "nft 'add table inet filter
+              add chain inet filter input { type filter hook input priority 0; policy drop; }
+              add rule inet filter input ct state established,related accept
+              add rule inet filter input udp dport 7946 accept'",
+    );
+    wait_for("the chain after the input rules", || {
+        server.shell("nft list ruleset").contains("after_input")
+    });
+    wait_for("the port closes", || !is_echoed(&scene.client6, PUBLISHED, SECRET));
+    streams.iter().for_each(exchange);
+    server.shell("nft add rule inet filter input th dport 30000 accept");
+    wait_for("the port opens", || is_echoed(&scene.client6, PUBLISHED, &SECRET.repeat(200)));
+    exchange(&connect(&scene.client6, PUBLISHED));
+    server.shell("nft delete table inet filter");
 }
 
 /// The entry node boots, because it has clients at once. Only the other server hears from the managers meanwhile.

@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 use swarmnet_agent::managers::received_view::{ReceivedView, ViewSource};
 use swarmnet_agent::wiring::Wiring as _;
 use swarmnet_ebpf::netns;
+use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::network::encryption::{EncryptionScope, NodeEncryption, TunnelKey};
-use swarmnet_model::network::node_encryption::{EncryptionMode, Switch};
 use swarmnet_model::network::publish::PublishRules;
+use swarmnet_model::view::Switch;
 use swarmnet_model::view::{Backend, NetworkItem, Peer, ServiceItem, Settings};
 use swarmnet_model::{
     EndpointSpec, Item, NodeId, NodeView, PortSpec, Protocol, PublishMode, Task, Vip, testing,
