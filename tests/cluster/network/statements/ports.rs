@@ -147,7 +147,8 @@ fn numbers_change_hands(lab: &Lab) {
     assert_eq!(ports(lab, "web"), before);
     // The number that the swarm has chosen becomes that of another port.
     let chosen = before[0].trim_start_matches("80=");
-    lab.docker(&format!("service update --detach --quiet --publish-add {chosen}:82 web"));
+    // The update must have ended, because it stops the only task for a moment.
+    update(lab, &format!("--publish-add {chosen}:82 web"));
     wait_for("a number that was asked for", || {
         let now = ports(lab, "web");
         now.contains(&format!("82={chosen}")) && !now.contains(&format!("80={chosen}"))
