@@ -4,6 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use swarmnet_model::defaults::PORTS_BRIDGE;
 use swarmnet_model::limits::CALL_TIMEOUT;
@@ -15,7 +16,7 @@ use swarmnet_model::{
 };
 use swarmnet_proto::{document, v1};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
 use crate::etc_files::resolv::resolv_conf_here;
@@ -26,6 +27,10 @@ use crate::task::engine_networks::EngineNetworks;
 use crate::task::leases::{Lease, Leases};
 use crate::wiring::task_networks::{NET_ADMIN_OPTION, UPSTREAMS_OPTION, all_internal};
 use crate::wiring::{TaskNetworks, Wiring};
+
+/// Longest wait for a requested address that another container has, and the pause between two requests.
+const RELEASE_WAIT: Duration = Duration::from_secs(2);
+const RELEASE_POLL: Duration = Duration::from_millis(100);
 
 /// Requests addresses from the managers and creates the engine networks.
 #[derive(Clone)]
@@ -51,12 +56,9 @@ impl NetworkAttacher {
     ) -> Result<AttachedNetworks, CallError> {
         let deadline = Instant::now() + CALL_TIMEOUT;
         let mut lease = self.leases.take(&request.id);
-        let (id, name) = (request.id.clone(), request.name.clone());
-        let networks = request.networks.clone();
-        let call = AttachCall::Attach { id, name, networks };
         let given = match request.networks.as_slice() {
             [] => self.present(&request.id),
-            _ => ask(&self.managers, &call).await?,
+            _ => self.request_addresses(request).await?,
         };
         match timeout_at(deadline, self.wire(request, &given, &mut lease)).await {
             Ok(Ok((networks, resolv_conf))) => {
@@ -64,6 +66,31 @@ impl NetworkAttacher {
             }
             Ok(Err(error)) => Err(self.given_back(request, &given, error).await),
             Err(_) => Err(self.given_back(request, &given, too_late()).await),
+        }
+    }
+
+    /// A container's address is released shortly after `docker rm` has returned, so a refused address is tried again.
+    async fn request_addresses(
+        &self,
+        request: &AttachRequest,
+    ) -> Result<Vec<Attachment>, CallError> {
+        let call = AttachCall::Attach {
+            id: request.id.clone(),
+            name: request.name.clone(),
+            networks: request.networks.clone(),
+        };
+        let mut networks = request.networks.iter();
+        let names_address =
+            networks.any(|wanted| wanted.address.is_some() || wanted.address6.is_some());
+        let deadline = Instant::now() + RELEASE_WAIT;
+        loop {
+            let answer = ask(&self.managers, &call).await;
+            let is_refused =
+                answer.as_ref().is_err_and(|error| error.code == Code::FailedPrecondition);
+            if !is_refused || !names_address || Instant::now() >= deadline {
+                return answer;
+            }
+            sleep(RELEASE_POLL).await;
         }
     }
 
