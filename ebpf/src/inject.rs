@@ -13,7 +13,8 @@ use crate::packet_socket;
 
 /// Send buffer. Packets count against it while they wait for ARP, or in the queue of an interface.
 const BUFFER_BYTES: usize = 16 << 20;
-const ETH_IPV4: u16 = 0x0800;
+/// Protocol number of IPv4 in an Ethernet header.
+pub const ETH_IPV4: u16 = 0x0800;
 const ETH_IPV6: u16 = 0x86dd;
 
 /// Socket for injected packets. Each call fails if its interface is gone, or a map cannot be read.

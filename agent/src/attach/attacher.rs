@@ -69,7 +69,7 @@ impl NetworkAttacher {
         }
     }
 
-    /// A container's address is released shortly after `docker rm` has returned, so a refused address is tried again.
+    /// A container's address is released shortly after `docker rm` has returned, so an address in use is tried again.
     async fn request_addresses(
         &self,
         request: &AttachRequest,
@@ -79,15 +79,11 @@ impl NetworkAttacher {
             name: request.name.clone(),
             networks: request.networks.clone(),
         };
-        let mut networks = request.networks.iter();
-        let names_address =
-            networks.any(|wanted| wanted.address.is_some() || wanted.address6.is_some());
         let deadline = Instant::now() + RELEASE_WAIT;
         loop {
             let answer = ask(&self.managers, &call).await;
-            let is_refused =
-                answer.as_ref().is_err_and(|error| error.code == Code::FailedPrecondition);
-            if !is_refused || !names_address || Instant::now() >= deadline {
+            let is_in_use = answer.as_ref().is_err_and(|error| error.code == Code::AlreadyExists);
+            if !is_in_use || Instant::now() >= deadline {
                 return answer;
             }
             sleep(RELEASE_POLL).await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, gateway6, task_mac};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::encrypted_mtu;
-use swarmnet_model::rules::node_encryption::encrypts_nodes;
+use swarmnet_model::rules::node_encryption::mtu_to_all_nodes;
 use swarmnet_model::view::{NetworkItem, assigned, network};
 use swarmnet_model::{ItemKey, NetworkId, TaskId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -181,11 +181,10 @@ impl Plugin {
     ) -> Result<NetworkProperties, PluginError> {
         let clear_mtu = *self.mtu.borrow();
         let views = self.views.borrow();
-        let has_encrypted_nodes =
-            views.as_ref().is_some_and(|received| encrypts_nodes(&received.view));
-        let default_mtu = |encrypted| {
-            if encrypted || has_encrypted_nodes { encrypted_mtu(clear_mtu) } else { clear_mtu }
-        };
+        let plain_mtu = views
+            .as_ref()
+            .map_or(clear_mtu, |received| mtu_to_all_nodes(&received.view, clear_mtu));
+        let default_mtu = |encrypted| if encrypted { encrypted_mtu(clear_mtu) } else { plain_mtu };
         let NetworkKind::Overlay(id) = kind else {
             let view = views.as_ref().map(|received| &*received.view);
             let encrypted = view.is_some_and(|view| {

@@ -5,9 +5,6 @@ use swarmnet_ebpf::abi::{ETH_PROBE, IntoBytes as _, ProbeHeader, VMAC, VNI_PROBE
 /// Smallest size of a test packet in bytes.
 pub const SIZE_MIN: u32 = 64;
 
-/// `ethertype` of an IPv4 packet.
-pub(crate) const ETH_IPV4: u16 = 0x0800;
-
 const VNI_PRESENT: u8 = 8;
 
 /// Returns the payload of a VXLAN datagram with one frame, from the MAC of all host sides.

@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use swarmnet_model::defaults::CONTROL_PORT;
+use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::{EndpointSpec, NodePort, Protocol, Tables};
 
+const ENCRYPTION: &str =
+    "encryption between its nodes; the option `encryption-port` chooses another port";
+
 /// Returns the swarm's own ports with their purposes: the control ports of all managers, the
-/// default control port for later managers, and the data path port.
+/// default control port for later managers, the data path port, and the ports of the encrypted tunnel.
 pub fn own_ports(tables: &Tables) -> BTreeMap<NodePort, &'static str> {
     let members = tables.nodes.values().filter_map(|node| node.manager.as_ref());
     let control = members.filter_map(|member| member.addr.rsplit_once(':')?.1.parse().ok());
@@ -15,6 +19,11 @@ pub fn own_ports(tables: &Tables) -> BTreeMap<NodePort, &'static str> {
     let mut own: BTreeMap<_, _> = managers.map(|port| (port, "its managers")).collect();
     if let Some(cluster) = &tables.cluster {
         own.insert(port(Protocol::Udp, cluster.data_path_port), "its networks");
+    }
+    // A single node gives the port to a service.
+    if tables.nodes.len() > 1 || tables.encryption_scope() != EncryptionScope::Nothing {
+        let keys = tables.nodes.values().filter_map(|node| node.tunnel_key());
+        own.extend(keys.map(|key| (port(Protocol::Udp, key.port), ENCRYPTION)));
     }
     own
 }

@@ -212,10 +212,13 @@ fn attachment(
         Some(held) if asked.is_none_or(|address| address == held.ip()) => held,
         Some(held) => {
             let text = format!("the container has the address {} there", held.ip());
-            return Err(CallError::manager(Code::AlreadyExists, text));
+            return Err(CallError::manager(Code::FailedPrecondition, text));
         }
         None => allocator::address(tables, network, asked).map_err(|shortage| {
-            CallError::manager(Code::FailedPrecondition, shortage.to_string())
+            // The node repeats a call for an address that is in use.
+            let is_in_use = matches!(shortage, allocator::Shortage::InUse { .. });
+            let code = if is_in_use { Code::AlreadyExists } else { Code::FailedPrecondition };
+            CallError::manager(code, shortage.to_string())
         })?,
     };
     Ok(Attachment { network_id: network.id.clone(), address, aliases })

@@ -93,15 +93,15 @@ async fn a_wished_address_is_given_or_refused_with_the_reason() {
     let store = store();
     let wish = |digit, address| call(digit, vec![wanted("net", Some(address))]);
     assert_eq!(asked(&store, "n1", wish('a', [10, 0, 1, 77])).await, "net=10.0.1.77/24 ");
-    let prefix = "Could not attach to network net: rpc error: code = FailedPrecondition desc = ";
+    let prefix = "Could not attach to network net: rpc error: code = ";
     for (address, reason) in [
-        ([10, 0, 1, 77], "Address already in use: 10.0.1.77"),
-        ([10, 0, 1, 2], "Address already in use: 10.0.1.2"),
-        ([10, 0, 1, 1], "Address already in use: 10.0.1.1"),
-        ([10, 0, 1, 255], "Address already in use: 10.0.1.255"),
+        ([10, 0, 1, 77], "AlreadyExists desc = Address already in use: 10.0.1.77"),
+        ([10, 0, 1, 2], "AlreadyExists desc = Address already in use: 10.0.1.2"),
+        ([10, 0, 1, 1], "AlreadyExists desc = Address already in use: 10.0.1.1"),
+        ([10, 0, 1, 255], "AlreadyExists desc = Address already in use: 10.0.1.255"),
         (
             [10, 9, 9, 9],
-            "Invalid address 10.9.9.9: It does not belong to any of this network's subnets",
+            "FailedPrecondition desc = Invalid address 10.9.9.9: It does not belong to any of this network's subnets",
         ),
     ] {
         let refused = asked(&store, "n1", wish('b', address)).await;

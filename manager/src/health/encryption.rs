@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::feature::Feature;
+use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::name::short_list;
 use swarmnet_model::network::encryption::{ENCRYPTION_PORT, EncryptionScope};
 use swarmnet_model::rules::node_encryption::PairEncryption;
@@ -67,7 +68,8 @@ fn without_networks(tables: &Tables, ready: &[&Node], node: &Node) -> Option<Fin
     Some(finding(FindingCode::CannotEncrypt, node.hostname(), what, EFFECT, REMEDY))
 }
 
-/// Warns of the nodes that have not switched to encryption, with the causes that the managers know.
+/// Reports the nodes that have not switched to encryption, with the causes that the managers know. It is a fault if the
+/// operator has asked for encryption, and a node cannot have it.
 fn clear_text(tables: &Tables, ready: &[&Node]) -> Option<Finding> {
     let switching = Vec::from_iter(ready.iter().filter(|node| tables.is_switching(&node.id)));
     let sends_clear_text = |node: &Node| {
@@ -81,6 +83,8 @@ fn clear_text(tables: &Tables, ready: &[&Node]) -> Option<Finding> {
             by_obstacle.entry(obstacle).or_default().push(node.hostname());
         }
     }
+    let is_refused = tables.encryption_mode() == EncryptionMode::Always && !by_obstacle.is_empty();
+    let finding = if is_refused { Finding::fault } else { Finding::warning };
     let mut remedies = Vec::new();
     for ((reason, remedy), hostnames) in by_obstacle {
         remedies.push(format!("{} cannot encrypt ({reason}): {remedy}", short_list(hostnames)));
@@ -89,11 +93,40 @@ fn clear_text(tables: &Tables, ready: &[&Node]) -> Option<Finding> {
         .push(format!("let {port}/udp pass between the nodes, which then switch within a minute"));
     remedies.push(NEVER.to_owned());
     let hostnames = short_list(senders.iter().map(|node| node.hostname()));
-    Some(Finding::warning(
+    Some(finding(
         FindingCode::NotEncrypted,
         "swarm",
         format!("the traffic of {hostnames} with other nodes is not encrypted yet"),
         "anyone on the network path can read and forge container traffic",
         &remedies.join("; "),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use swarmnet_model::diagnostics::health::Severity;
+    use swarmnet_model::labels::ENCRYPTION;
+
+    use super::*;
+    use crate::world::World;
+
+    #[test]
+    fn clear_text_is_a_fault_only_if_encryption_was_asked_for_and_cannot_come() {
+        for (mode, key, expected) in [
+            ("auto", "unable", Severity::Warning),
+            ("always", "2", Severity::Warning),
+            ("always", "unable", Severity::Fault),
+        ] {
+            let given = format!("node a manager data-path=203.0.113.1 key=1\nnode b key={key}");
+            let mut world = World::given(&given);
+            let cluster = Arc::make_mut(world.tables.cluster.as_mut().unwrap());
+            cluster.switching_nodes = None;
+            cluster.spec.labels.extend([(ENCRYPTION.name.to_owned(), mode.to_owned())]);
+            let findings = findings(&world.tables);
+            let severities = Vec::from_iter(findings.iter().map(|finding| finding.severity));
+            assert_eq!(severities, [expected], "{mode} {key}");
+        }
+    }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use swarmnet_model::feature::Feature;
-use swarmnet_model::labels::network_modes::EncryptionMode;
 use swarmnet_model::{Cluster, IdSource, Node, NodeId, NodeReason, Tables, Timestamp};
 
 use crate::plan::Plan;
@@ -42,7 +41,7 @@ fn unfinished(tables: &Tables) -> BTreeSet<NodeId> {
 /// Adds the nodes whose traffic a new setting may encrypt for the first time, so that it interrupts nothing.
 pub(crate) fn follow_setting(tables: &Tables, updated: &mut Cluster) {
     let before = tables.encryption_mode();
-    let after = updated.spec.labels.options().encryption.unwrap_or(EncryptionMode::Auto);
+    let after = updated.spec.labels.options().encryption_mode();
     if let Some(listed) = updated.switching_nodes.as_mut().filter(|_| before != after) {
         let clear = tables.nodes.values().filter(|node| !before.applies_to(node.data_path_addr()));
         listed.extend(clear.map(|node| node.id.clone()));

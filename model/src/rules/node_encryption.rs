@@ -9,7 +9,9 @@ use std::net::IpAddr;
 use crate::cluster::tables::Tables;
 use crate::feature::Feature;
 use crate::id::NodeId;
+use crate::labels::SwarmOptions;
 use crate::labels::network_modes::EncryptionMode;
+use crate::network::encrypted_mtu;
 use crate::node::Node;
 use crate::node::host_network::is_public;
 use crate::view::{NodeView, Peer, Switch, encryption_mode, peers};
@@ -82,10 +84,22 @@ pub fn encrypts_nodes(view: &NodeView) -> bool {
     peers(view).any(|peer| mode.applies_to(peer.addr))
 }
 
+/// Returns the longest packet that reaches all nodes on an unencrypted network, if `clear_mtu` fits the clear tunnel.
+pub fn mtu_to_all_nodes(view: &NodeView, clear_mtu: u32) -> u32 {
+    if encrypts_nodes(view) { encrypted_mtu(clear_mtu) } else { clear_mtu }
+}
+
+impl SwarmOptions {
+    /// Returns the setting `network.encryption`, or its default.
+    pub fn encryption_mode(&self) -> EncryptionMode {
+        self.encryption.unwrap_or(EncryptionMode::Auto)
+    }
+}
+
 impl Tables {
     /// Returns the setting `network.encryption`.
     pub fn encryption_mode(&self) -> EncryptionMode {
-        self.swarm_options().encryption.unwrap_or(EncryptionMode::Auto)
+        self.swarm_options().encryption_mode()
     }
 
     /// True if the node may still talk in clear text to other such nodes.

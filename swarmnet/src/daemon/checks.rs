@@ -102,7 +102,7 @@ async fn findings(
     });
     lost_address::findings(&config.state_dir, &host)
         .into_iter()
-        .chain(setup.iter().flat_map(|it| it.findings(&host)))
+        .chain(setup.iter().flat_map(|setup| setup.findings(&host)))
         .chain(writers.unwrap_or_default())
         .chain(closed)
         .chain(config.retired_options.iter().map(|option| option.finding(&host)))

@@ -119,6 +119,7 @@ pub(crate) fn a_public_node_joins_only_if_it_can_encrypt(engine: Engine) {
     let state = lab.ok("node01", &["docker", "info", "--format", "{{.Swarm.LocalNodeState}}"]);
     assert_eq!(state.trim(), "inactive");
     await_clean_status(lab);
+    a_published_port_stays_open_and_is_named(lab, &join);
 
     if has_wireguard {
         lab.switch_nft("delete table ip fault");
@@ -136,6 +137,19 @@ pub(crate) fn a_public_node_joins_only_if_it_can_encrypt(engine: Engine) {
     lab.create("--name web --constraint node.hostname==node01 --publish 8080:80 whoami");
     lab.await_page("client", &format!("http://{PUBLIC_MASTER}:8080/"));
     lab.stop();
+}
+
+/// On a single node, a service may have the port of the tunnel.
+fn a_published_port_stays_open_and_is_named(lab: &Lab, join: &str) {
+    lab.switch_nft("delete table ip fault");
+    lab.create("--name gossip --publish 7946:80/udp whoami");
+    let echo = format!("echo hello | socat -t 1 - UDP:{PUBLIC_MASTER}:7946 | grep -q .");
+    wait_for("an answer at the port", || lab.sh("client", &echo).ok());
+    block(lab, ENCRYPTION_PORT);
+    let refusal = || lab.refused("node01", join);
+    wait_for("the service's name", || refusal().contains("service gossip publishes port 7946/udp"));
+    lab.docker("service rm gossip");
+    wait_for("a refusal without the service", || !refusal().contains("gossip"));
 }
 
 /// Creates an echo server on node01; returns its clients on the overlay and through the mesh of master.

@@ -14,8 +14,8 @@
 //! rule of the host takes part. Inspect: `swarmnet debug overlay`, `ip -n swarmnet link`.
 //!
 //! Packets of an encrypted network are also accepted only from this tunnel: a node index identifies its tunnel
-//! (`NODE_ENCRYPTED`). A deleted part does not affect unencrypted networks, and the next pass restores it within ten
-//! seconds. A new WireGuard device has a new key, which the managers distribute to the peers.
+//! (`NODE_ENCRYPTED`). A deleted part stops only the traffic that is to be encrypted, and the next pass restores it
+//! within ten seconds. A new WireGuard device has a new key, which the managers distribute to the peers.
 //!
 //! Other swarms have no keys and no tunnel, because these would load a kernel module and occupy a port.
 

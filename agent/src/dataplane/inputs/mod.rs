@@ -16,12 +16,12 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi;
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::encryption::EncryptionScope;
-use swarmnet_model::rules::node_encryption::encrypts_nodes;
+use swarmnet_model::rules::node_encryption::{PairEncryption, encrypts_nodes};
 use swarmnet_model::view::{
     AssignedTask, NetworkItem, Peer, ServiceItem, assigned, data_path_port, encryption_scope,
     network, networks, node_addr, peer, peers, service, services, tasks,
 };
-use swarmnet_model::{NetworkId, NodeId, NodeView, Protocol, ServiceId, TaskId};
+use swarmnet_model::{NetworkId, NodeId, NodeView, Protocol, PublishedPort, ServiceId, TaskId};
 
 use self::node_rules::NodeRules;
 use self::numbers::Numbers;
@@ -146,7 +146,27 @@ impl Inputs {
 
     /// True if this node needs the encrypted tunnel, for a network or for all traffic with a node.
     pub fn encrypts(&self) -> bool {
-        encryption_scope(&self.view) != EncryptionScope::Nothing || encrypts_nodes(&self.view)
+        encryption_scope(&self.view) != EncryptionScope::Nothing
+            || encrypts_nodes(&self.view) && self.service_instead_of_tunnel().is_none()
+    }
+
+    /// Returns the service that publishes the port of the encrypted tunnel. It keeps the port unless traffic already
+    /// depends on the tunnel, so that neither an upgrade nor a public address closes it.
+    pub fn service_instead_of_tunnel(&self) -> Option<&str> {
+        let own = peer(&self.view, &self.node_id)?;
+        let is_encrypted = |other| PairEncryption::between(&self.view, own, other).is_encrypted();
+        if !encrypts_nodes(&self.view)
+            || encryption_scope(&self.view) != EncryptionScope::Nothing
+            || self.peers().any(is_encrypted)
+        {
+            return None;
+        }
+        let tunnel_port = (Protocol::Udp, self.node_rules.encryption_port());
+        let is_tunnel_port =
+            |port: &PublishedPort| (port.protocol, port.published_port) == tunnel_port;
+        let in_mesh = self.services().find(|service| service.ports.iter().any(is_tunnel_port));
+        let on_host = || self.tasks().find(|task| task.task.host_ports().any(is_tunnel_port));
+        in_mesh.map(|service| service.name.as_str()).or_else(|| Some(&on_host()?.task.service_name))
     }
 
     /// True while new or running containers have a way out by IPv6.

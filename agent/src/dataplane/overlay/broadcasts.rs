@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 use swarmnet_ebpf::abi::{ETH_FLOOD, TOS_OF_CLEAR_TUNNEL};
+use swarmnet_ebpf::inject::ETH_IPV4;
 use swarmnet_ebpf::netns;
 use swarmnet_model::Protocol;
 use swarmnet_model::rules::node_encryption::PairEncryption;
@@ -23,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::dataplane::kernel::resolver_namespace::Namespace;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::tunnel_namespace::INNER_PORT;
-use crate::probe::frame::{ETH_IPV4, encapsulated};
+use crate::probe::frame::encapsulated;
 use crate::probe::path;
 
 /// Ethernet header, in whose source address the programs put the network's VNI, and 1 if the

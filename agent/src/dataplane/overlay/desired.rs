@@ -7,7 +7,7 @@ use swarmnet_ebpf::abi::{self, Be32, Be128, Ep, EpKey, Node, Peer, VniValue};
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::network::encrypted_mtu;
-use swarmnet_model::rules::node_encryption::{PairEncryption, encrypts_nodes};
+use swarmnet_model::rules::node_encryption::{PairEncryption, mtu_to_all_nodes};
 use swarmnet_model::view::NetworkItem;
 
 use super::direct::allowed;
@@ -41,8 +41,7 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
     let source = inputs.snapshot.holder_of(own).map(|_| own);
     // The programs fit TCP connections of published ports to the MTU of the node's own entry.
     let clear_mtu = inputs.attachment_mtu();
-    let narrowest_mtu =
-        if encrypts_nodes(&inputs.view) { encrypted_mtu(clear_mtu) } else { clear_mtu };
+    let narrowest_mtu = mtu_to_all_nodes(&inputs.view, clear_mtu);
     state.nodes.insert(0, Node { mtu: narrowest_mtu, ..node(own, source) });
     // The MTU option of a network tells of a narrow path. Containers from before the encryption learn it by ICMP.
     let clear_networks = inputs.networks().filter(|network| !network.encrypted);

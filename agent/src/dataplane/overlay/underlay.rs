@@ -1,4 +1,4 @@
-//! Routes of the underlay to the other nodes. If a node's own address is translated on the way, the
+//! Routes of the underlay to the other nodes, and the tunnel offload of their interfaces. If a node's own address is translated on the way, the
 //! route to this address is followed, too.
 //!
 //! Owns: the requests to the kernel, and their interval. Does not own: the MTU that follows from
@@ -10,6 +10,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use swarmnet_model::labels::network_modes::DirectRoutingMode;
+
+use super::direct::allowed::mode_of;
+use super::direct::tunnel_offload;
 use crate::dataplane::inputs::Inputs;
 use crate::netlink::Netlink;
 use crate::netlink::route::ResolvedRoute;
@@ -23,6 +27,8 @@ pub struct Underlay {
     peers: BTreeSet<IpAddr>,
     asked: Option<Instant>,
     ways: Arc<BTreeMap<IpAddr, ResolvedRoute>>,
+    /// `None` unless direct routing has the mode `auto`.
+    without_tunnel_offload: Option<Arc<BTreeSet<u32>>>,
 }
 
 impl Underlay {
@@ -31,18 +37,32 @@ impl Underlay {
         &self.ways
     }
 
-    /// Reads the routes again if the nodes have changed or [`ASK_EVERY`] has passed.
+    /// Returns the indexes of the interfaces of these routes that lack tunnel offload, if that matters.
+    pub fn without_tunnel_offload(&self) -> Arc<BTreeSet<u32>> {
+        self.without_tunnel_offload.clone().unwrap_or_default()
+    }
+
+    /// Reads the routes again if the nodes or the mode of direct routing have changed, or [`ASK_EVERY`] has passed.
     pub async fn follow(&mut self, netlink: &Netlink, inputs: &Inputs) {
         let mut peers: BTreeSet<_> = inputs.peers().map(|peer| peer.addr).collect();
         // A route to an address of this host says nothing about the underlay.
         peers.retain(|addr| inputs.snapshot.holder_of(*addr).is_none());
         let fresh = self.asked.is_some_and(|at| at.elapsed() < ASK_EVERY);
-        if peers != self.peers || !fresh {
+        let needs_offload = mode_of(inputs) == DirectRoutingMode::Auto;
+        if peers != self.peers || needs_offload != self.without_tunnel_offload.is_some() || !fresh {
             // The tunnel's packets have this source, so the operator's source rules choose their routes.
             let source = inputs
                 .underlay_addr()
                 .filter(|own| !own.is_loopback() && inputs.snapshot.holder_of(*own).is_some());
             self.ways = Arc::new(ways(netlink, source, &peers).await);
+            self.without_tunnel_offload = None;
+            if needs_offload {
+                let used = BTreeSet::from_iter(self.ways.values().map(|way| way.ifindex));
+                let links =
+                    inputs.snapshot.links.values().filter(|link| used.contains(&link.index));
+                let lacking = tunnel_offload::lacking(links.cloned().collect()).await;
+                self.without_tunnel_offload = Some(Arc::new(lacking));
+            }
             self.peers = peers;
             self.asked = Some(Instant::now());
         }

@@ -127,8 +127,7 @@ impl Reconciler {
         self.record_sources(&inputs);
         self.underlay.follow(&self.netlink, &inputs).await;
         inputs.ways = Arc::clone(self.underlay.ways());
-        self.tunnel_offloads.follow(&inputs).await;
-        inputs.without_tunnel_offload = self.tunnel_offloads.lacking();
+        inputs.without_tunnel_offload = self.underlay.without_tunnel_offload();
         self.routes6.follow(&self.netlink, ingress::desired::needs_routes6(&inputs)).await;
         inputs.routes6 = self.routes6.get();
         self.ports.refresh(received, &mut inputs, &kernel, &mut self.node_rules).await;

@@ -140,7 +140,13 @@ impl Published {
 
     fn encryption_state(&self, inputs: &Inputs, outcome: &Outcome) {
         let ready = own_key(&inputs.snapshot).map(NodeEncryption::Ready);
-        let report = ready.or_else(|| outcome.encryption_refusal());
+        let port = inputs.node_rules.encryption_port();
+        let published = inputs.service_instead_of_tunnel().map(|service| NodeEncryption::Unable {
+            reason: format!(
+                "service {service} publishes port {port}/udp; set `encryption-port` to another port"
+            ),
+        });
+        let report = published.or(ready).or_else(|| outcome.encryption_refusal());
         // During a repair of the tunnel, the last report stays.
         if report.is_some() || !inputs.encrypts() {
             send_if_changed(&self.encryption, report);

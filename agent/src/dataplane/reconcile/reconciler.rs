@@ -16,7 +16,6 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::inputs::node_rules::{FilteredUplinks, NodeRules};
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::kernel::resolver_namespace::Namespace;
-use crate::dataplane::overlay::direct::tunnel_offload::TunnelOffloads;
 use crate::dataplane::overlay::underlay::Underlay;
 use crate::dataplane::reconcile::cookies::Cookies;
 use crate::dataplane::reconcile::failure_log::FailureLog;
@@ -73,7 +72,6 @@ pub struct Reconciler {
     pub(super) ports: HostPorts,
     pub(super) cookies: Cookies,
     pub(super) underlay: Underlay,
-    pub(super) tunnel_offloads: TunnelOffloads,
     pub(super) routes6: HostRoutes6,
     pub(super) memory: RoundMemory,
     pub(super) log: FailureLog,
@@ -120,7 +118,6 @@ impl Reconciler {
             ports: HostPorts::open(directory, parts.owners),
             cookies,
             underlay: Underlay::default(),
-            tunnel_offloads: TunnelOffloads::default(),
             routes6: HostRoutes6::default(),
             memory: RoundMemory::default(),
             log: FailureLog::default(),
@@ -147,7 +144,7 @@ impl Reconciler {
             numbers: Arc::default(),
             has_cgroup2: self.cgroup.is_some(),
             ways: Arc::clone(self.underlay.ways()),
-            without_tunnel_offload: self.tunnel_offloads.lacking(),
+            without_tunnel_offload: self.underlay.without_tunnel_offload(),
             routes6: self.routes6.get(),
         }
     }

@@ -205,7 +205,8 @@ fn refused_frames(server: &Server) -> u64 {
 fn forged_frames_do_not_arrive(scene: &mut Scene) {
     let frame = forged_frame();
     let [a, b] = &scene.swarm.servers;
-    let (receiver, before) = (scene.client.udp(FORGED_PORT), refused_frames(a));
+    let receiver = scene.client.udp(FORGED_PORT);
+    let before = refused_frames(a);
     let sender = netns::inside(&b.namespace, || UdpSocket::bind("0.0.0.0:0")).unwrap();
     for port in [DATA_PATH_PORT, 4789, 7946] {
         sender.send_to(&frame, ("10.20.20.100", port)).unwrap();

@@ -97,7 +97,7 @@ async fn data_path(setup: &Setup<'_>) -> anyhow::Result<(SocketAddr, EncryptionM
         let swarm: Swarm = setup.hosts[setup.manager].get("/swarm").await?;
         let port = Some(swarm.data_path_port).filter(|port| *port != 0);
         let labels = SwarmLabels::from(swarm.spec.labels.clone());
-        let encryption = labels.options().encryption.unwrap_or(EncryptionMode::Auto);
+        let encryption = labels.options().encryption_mode();
         return Ok(((address, port.unwrap_or(DATA_PATH_PORT)).into(), encryption));
     }
     let first = setup.steps.iter().find_map(|(_, action)| match action {

@@ -291,7 +291,8 @@ async fn a_host_with_another_name_tells_it() {
 
 #[tokio::test]
 async fn a_worker_joins_says_what_it_is_and_leaves() {
-    let (manager, worker) = (TestNode::start().await, TestNode::start().await);
+    let manager = TestNode::start().await;
+    let worker = TestNode::start().await;
     manager.init().await;
     let token = manager.worker_token().await;
     worker.control.join(worker.join_request(&manager, &token)).await.unwrap();
@@ -311,7 +312,8 @@ async fn a_worker_joins_says_what_it_is_and_leaves() {
 
 #[tokio::test]
 async fn a_node_that_must_encrypt_joins_only_with_a_free_port() {
-    let (manager, worker) = (TestNode::start().await, TestNode::start().await);
+    let manager = TestNode::start().await;
+    let worker = TestNode::start().await;
     let mut init = manager.init_request();
     init.spec.labels.extend([(ENCRYPTION.name.to_owned(), "always".to_owned())]);
     manager.control.init(init).await.unwrap();

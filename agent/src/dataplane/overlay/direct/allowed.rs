@@ -78,7 +78,7 @@ impl<'a> DirectRouting<'a> {
 }
 
 /// Returns the mode of this node; it is off until the view contains the node.
-pub(super) fn mode_of(inputs: &Inputs) -> DirectRoutingMode {
+pub(crate) fn mode_of(inputs: &Inputs) -> DirectRoutingMode {
     let own = peer(&inputs.view, &inputs.node_id);
     own.map_or(DirectRoutingMode::Off, |own| direct_routing(&inputs.view, own))
 }

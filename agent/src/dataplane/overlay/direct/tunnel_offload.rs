@@ -1,57 +1,23 @@
 //! Finds the interfaces towards other nodes that cannot segment TCP inside a tunnel.
 //!
 //! The kernel reports a change of that feature as a change of the device, so `host_changes` starts a pass
-//! [`ASK_EVERY`] later.
+//! in which `underlay` asks again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Instant;
 
 use swarmnet_ebpf::offload::has_tunnel_segmentation;
-use swarmnet_model::labels::network_modes::DirectRoutingMode;
 use tokio::task::spawn_blocking;
 
-use super::allowed::mode_of;
-use crate::dataplane::inputs::Inputs;
-use crate::dataplane::overlay::underlay::ASK_EVERY;
+use crate::netlink::link::Link;
 
 const DEVICES: &str = "/sys/class/net";
 
-/// Tunnel offload of the interfaces towards other nodes, as last read.
-#[derive(Debug, Default)]
-pub struct TunnelOffloads {
-    /// Names of these interfaces, by index.
-    devices: BTreeMap<u32, String>,
-    asked: Option<Instant>,
-    lacking: Arc<BTreeSet<u32>>,
-}
-
-impl TunnelOffloads {
-    /// Returns the indexes of the interfaces without tunnel offload; empty unless the mode is `auto`.
-    pub fn lacking(&self) -> Arc<BTreeSet<u32>> {
-        Arc::clone(&self.lacking)
-    }
-
-    /// Asks the kernel again if the interfaces have changed or [`ASK_EVERY`] has passed. Each request waits for
-    /// the kernel's lock on network devices (RTNL).
-    pub async fn follow(&mut self, inputs: &Inputs) {
-        if mode_of(inputs) != DirectRoutingMode::Auto || inputs.ways.is_empty() {
-            *self = Self::default();
-            return;
-        }
-        let used: BTreeSet<_> = inputs.ways.values().map(|way| way.ifindex).collect();
-        let links = inputs.snapshot.links.values().filter(|link| used.contains(&link.index));
-        let devices: BTreeMap<_, _> = links.map(|link| (link.index, link.name.clone())).collect();
-        if devices == self.devices && self.asked.is_some_and(|at| at.elapsed() < ASK_EVERY) {
-            return;
-        }
-        self.devices = devices.clone();
-        self.asked = Some(Instant::now());
-        let lacking = devices.into_iter().filter(|(_, name)| lacks_offload(name));
-        let ask = move || lacking.map(|(index, _)| index).collect::<BTreeSet<_>>();
-        self.lacking = Arc::new(spawn_blocking(ask).await.unwrap_or_default());
-    }
+/// Returns the indexes of the interfaces without tunnel offload. Each request waits for the kernel's lock on network
+/// devices (RTNL).
+pub(crate) async fn lacking(links: Vec<Link>) -> BTreeSet<u32> {
+    let lacking = links.into_iter().filter(|link| lacks_offload(&link.name));
+    spawn_blocking(move || lacking.map(|link| link.index).collect()).await.unwrap_or_default()
 }
 
 /// True if the processor segments the tunnel's packets on this interface. A bond or a bridge claims the feature
