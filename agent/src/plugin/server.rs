@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::wiring::plugin_error::PluginError;
 
 /// Longest time for an answer to the engine, which itself has no deadline.
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 /// Longest request body in bytes; the longest requests carry a few dozen port mappings.
 const BODY_MAX: usize = 1 << 20;
 /// Longest wait for the head of a request, so that a silent connection does not delay the shutdown.

@@ -37,8 +37,9 @@ use crate::wiring::task_networks::{
 /// Prefix length of gateway addresses: there is no other address directly on that interface.
 const GATEWAY_PREFIX: u8 = 32;
 
-/// Longest wait of a new endpoint for the view, within the time of a call.
-const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest wait of a new endpoint for the view, within the time of a call. A slow boot needs many seconds, and the
+/// engine tries only once to start a container.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Plugin driver of the running daemon.
 #[derive(Debug)]
@@ -181,10 +182,11 @@ impl Plugin {
     ) -> Result<NetworkProperties, PluginError> {
         let clear_mtu = *self.mtu.borrow();
         let views = self.views.borrow();
-        let plain_mtu = views
-            .as_ref()
-            .map_or(clear_mtu, |received| mtu_to_all_nodes(&received.view, clear_mtu));
-        let default_mtu = |encrypted| if encrypted { encrypted_mtu(clear_mtu) } else { plain_mtu };
+        let unencrypted_mtu =
+            |mtu| views.as_ref().map_or(mtu, |received| mtu_to_all_nodes(&received.view, mtu));
+        let default_mtu = |encrypted| {
+            if encrypted { encrypted_mtu(clear_mtu) } else { unencrypted_mtu(clear_mtu) }
+        };
         let NetworkKind::Overlay(id) = kind else {
             let view = views.as_ref().map(|received| &*received.view);
             let encrypted = view.is_some_and(|view| {
@@ -205,7 +207,7 @@ impl Plugin {
         let NetworkItem { vni, internal, encrypted, mtu, .. } = *network;
         let mtu = match mtu {
             // Only the MTU of an encrypted network leaves room for WireGuard.
-            Some(mtu) if has_encrypted_nodes && !encrypted => encrypted_mtu(mtu),
+            Some(mtu) if !encrypted => unencrypted_mtu(mtu),
             Some(mtu) => mtu,
             None => default_mtu(encrypted),
         };

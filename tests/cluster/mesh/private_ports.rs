@@ -23,7 +23,10 @@ pub(crate) fn keep_a_database_from_the_internet(lab: &Lab) {
     change_addresses(lab, "add");
     lab.ok("client", &["ip", "addr", "add", STRANGER, "dev", "eth0"]);
     lab.ok("client", &["ip", "addr", "add", STRANGER6, "dev", "eth0", "nodad"]);
-    lab.ok("node01", &["ip", "route", "add", STRANGER, "via", CLIENT]);
+    // Awkward hosts look up their replies in table 100.
+    for table in ["main", "100"] {
+        lab.ok("node01", &["ip", "route", "add", STRANGER, "via", CLIENT, "table", table]);
+    }
     lab.ok("node01", &["ip", "route", "add", STRANGER6, "via", CLIENT6]);
     let deploy = format!("docker stack deploy --resolve-image never -c - shop <<'END'\n{STACK}END");
     lab.ok("master", &["sh", "-c", &deploy]);

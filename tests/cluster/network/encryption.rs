@@ -26,6 +26,7 @@ networks:
 const REASON: &str = "its kernel has no WireGuard";
 /// Public address of master in the lab's cloud.
 const PUBLIC_MASTER: &str = "203.0.113.100";
+const PUBLIC_NODE01: &str = "203.0.113.110";
 const ENCRYPTION_PORT: &str = "udp dport 7946";
 const NEVER: &str = "swarmnet settings set network.encryption never";
 
@@ -122,13 +123,7 @@ pub(crate) fn a_public_node_joins_only_if_it_can_encrypt(engine: Engine) {
     a_published_port_stays_open_and_is_named(lab, &join);
 
     if has_wireguard {
-        lab.switch_nft("delete table ip fault");
-        // The second join finds the port free again.
-        for _ in 0..2 {
-            run(lab, "node01", &format!("docker {join}"));
-            wait_for("the tunnel", || lab.sh("node01", "ip link show swn-wx").ok());
-            run(lab, "node01", "docker swarm leave");
-        }
+        joins_without_clear_text(lab, &join);
         block(lab, ENCRYPTION_PORT);
     }
 
@@ -137,6 +132,28 @@ pub(crate) fn a_public_node_joins_only_if_it_can_encrypt(engine: Engine) {
     lab.create("--name web --constraint node.hostname==node01 --publish 8080:80 whoami");
     lab.await_page("client", &format!("http://{PUBLIC_MASTER}:8080/"));
     lab.stop();
+}
+
+fn joins_without_clear_text(lab: &Lab, join: &str) {
+    lab.switch_nft("delete table ip fault");
+    // Network 3 has the calls of a manager to lost nodes, which carry no data.
+    block(lab, "udp dport 4789 @th,96,24 != 3 counter");
+    // The service is waiting, so that its client meets the first moments after the join.
+    lab.docker(
+        "service create -d --name early --constraint node.hostname==node01 -p 8081:80 whoami",
+    );
+    run(lab, "node01", &format!("docker {join}"));
+    for entry in [PUBLIC_MASTER, PUBLIC_NODE01] {
+        lab.await_page("client", &format!("http://{entry}:8081/"));
+    }
+    await_clean_status(lab);
+    assert_contains(&lab.switch_nft("list table ip fault"), "counter packets 0 ");
+    lab.docker("service rm early");
+    run(lab, "node01", "docker swarm leave");
+    // The second join finds the port free again.
+    run(lab, "node01", &format!("docker {join}"));
+    wait_for("the tunnel", || lab.sh("node01", "ip link show swn-wx").ok());
+    run(lab, "node01", "docker swarm leave");
 }
 
 /// On a single node, a service may have the port of the tunnel.

@@ -54,6 +54,8 @@ pub(super) const OTHERS: [Section; 6] = [
         ("TCP passes whole: overlay network, direct routing / between the hosts", "nics", "bulk, direct overlay / underlay, TCP passes whole"),
         ("TCP passes whole: download through the routing mesh, VXLAN / between the hosts", "nics", "download, VXLAN mesh / underlay, TCP passes whole"),
         ("TCP passes whole: download through the routing mesh, direct routing / between the hosts", "nics", "download, direct mesh / underlay, TCP passes whole"),
+        ("TCP passes whole: download through the routing mesh, direct routing / Docker Swarm's overlay network", "nics", "download, direct mesh / Docker overlay, TCP passes whole"),
+        ("TCP passes whole: 20 MB on an idle path, direct routing / Docker Swarm", "nics", "20 MB on an idle path, direct overlay / Docker overlay"),
         ("the link segments TCP: overlay network, VXLAN / Docker Swarm", "nics", "bulk, VXLAN overlay / Docker overlay, the link segments TCP"),
         ("the link segments TCP: overlay network, direct routing / Docker Swarm", "nics", "bulk, direct overlay / Docker overlay, the link segments TCP"),
         ("the link segments TCP: overlay network, direct routing / between the hosts", "nics", "bulk, direct overlay / underlay, the link segments TCP"),
