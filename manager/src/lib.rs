@@ -1,7 +1,7 @@
 //! Manager of a swarm: replicates the cluster state with Raft and plans the work of every node.
 //!
 //! Owns: the store, Raft, the control loops, the certificate authority and the managers' gRPC services. Does not own:
-//! the HTTP API (`engine-api`), or work on a node (`agent`).
+//! the HTTP API (`engine-api`), work on a node (`agent`), or findings about the swarm (`features/diagnostics`).
 //!
 //! ```text
 //!   Call ──► control ──┐                       ┌──► allocator, orchestrator, scheduler, enforcer, …
@@ -21,8 +21,8 @@ pub mod dispatcher;
 pub mod encryption;
 pub mod events;
 pub mod forward;
-pub mod health;
 pub mod ids;
+pub mod judge;
 pub mod leader;
 pub mod logs;
 mod manager;
@@ -40,9 +40,10 @@ mod simulated_hosts;
 #[cfg(test)]
 mod simulation;
 pub mod store;
+pub mod task_history;
 mod volumes;
-#[cfg(test)]
-mod world;
+#[cfg(any(test, feature = "testing"))]
+pub mod world;
 
 pub use dispatcher::absences::NodeProbe;
 pub use manager::{Manager, ManagerConfig, ManagerError};

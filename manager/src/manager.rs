@@ -43,6 +43,7 @@ use crate::forward::commands::NodeCommands;
 use crate::forward::relay::{RelayService, Relays};
 use crate::forward::relay_pipe::RelayPipe;
 use crate::ids::OsIds;
+use crate::judge::Judge;
 use crate::leader;
 use crate::leader::loops::leader_tasks;
 use crate::leader::manager_address;
@@ -74,6 +75,7 @@ pub struct ManagerConfig {
     pub lock: Autolock,
     pub clock: Arc<dyn Clock>,
     pub probe: NodeProbe,
+    pub judge: Judge,
     /// Changes for the first entry of a new cluster, `None` for an existing cluster. If the start is cut off before the
     /// entry is written, it can be repeated with the same changes.
     pub bootstrap: Option<Vec<Change>>,
@@ -100,6 +102,7 @@ pub struct Manager {
     events: Feed,
     recorder: Recorder,
     counters: tokio::sync::watch::Receiver<Counters>,
+    judge: Judge,
     tls: TlsContext,
     cancel: CancellationToken,
     running: Mutex<JoinSet<()>>,
@@ -174,6 +177,7 @@ impl Manager {
             events,
             recorder,
             counters,
+            judge: config.judge,
             tls,
             cancel,
             running,
@@ -191,6 +195,7 @@ impl Manager {
             store.clone(),
             self.inbox.clone(),
             tls.clone(),
+            self.judge,
         );
         let control = ControlServer::new(control)
             .max_decoding_message_size(RPC_MESSAGE_BYTES_MAX)
@@ -201,6 +206,7 @@ impl Manager {
             inbox: self.inbox.clone(),
             counters: self.counters.clone(),
             own: tls.node_id(),
+            judge: self.judge,
             last: tokio::sync::Mutex::default(),
         };
         let dispatcher = DispatcherService::new(health_checker, tls.clone());
@@ -331,7 +337,9 @@ impl Manager {
     pub async fn test_connectivity(&self) -> Result<Connectivity, CallError> {
         let tested = async {
             match self.group.await_leader(LEADER_TIMEOUT).await {
-                Leader::Own => connectivity::test(&self.inbox, &self.store, &mut OsIds).await,
+                Leader::Own => {
+                    connectivity::test(&self.inbox, &self.store, self.judge, &mut OsIds).await
+                }
                 Leader::Other(leader) => forward::test_connectivity(&self.tls, &leader.addr).await,
                 Leader::Unknown => Err(CallError::no_leader()),
             }

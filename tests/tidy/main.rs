@@ -32,6 +32,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("swarmnet-volumes", &["swarmnet-model", "swarmnet-docker-client"]),
     ("swarmnet-compose", &["swarmnet-model", "swarmnet-docker-client"]),
     ("swarmnet-engine-api", &["swarmnet-model", "swarmnet-docker-client", "swarmnet-volumes"]),
+    ("swarmnet-diagnostics", &["swarmnet-model", "swarmnet-manager", "swarmnet-agent"]),
     (
         "swarmnet-migrate",
         &[
@@ -55,6 +56,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "swarmnet-engine-api",
             "swarmnet-volumes",
             "swarmnet-compose",
+            "swarmnet-diagnostics",
             "swarmnet-migrate",
         ],
     ),
@@ -63,7 +65,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("swarmnet-fuzz", &[]),
     ("swarmnet-lab", &[]),
     ("swarmnet-tidy", &[]),
-    ("swarmnet-tests", &["swarmnet-model", "swarmnet-docker-client"]),
+    ("swarmnet-tests", &["swarmnet-model", "swarmnet-manager", "swarmnet-docker-client"]),
 ];
 
 /// What a file that begins with `//! Pure:` may not name outside its tests.

@@ -153,8 +153,11 @@ pub(super) fn decide(
 }
 
 /// Returns the changes of a call, for scenarios and simulations.
-#[cfg(test)]
-pub(crate) fn changes_of(
+///
+/// # Errors
+/// The refusal of the call.
+#[cfg(any(test, feature = "testing"))]
+pub fn changes_of(
     tables: &Tables,
     call: &Call,
     now: Timestamp,

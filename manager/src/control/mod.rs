@@ -26,8 +26,8 @@ pub(crate) mod volume_consent;
 mod volume_pins;
 
 pub use attached::attached;
-#[cfg(test)]
-pub(crate) use call::changes_of;
+#[cfg(any(test, feature = "testing"))]
+pub use call::changes_of;
 pub use call::{call, lead};
 pub use migrate::import;
 pub use preview::preview;

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use swarmnet_model::diagnostics::health::Finding;
-use swarmnet_model::{FindingCode, NodeId, Tables};
+use swarmnet_model::NodeId;
 use tokio::time::Instant;
+
+use crate::judge::ClonedNode;
 
 /// Time after the first call in which a heartbeat may still come from the caller's own last session.
 const IN_FLIGHT: Duration = Duration::from_secs(1);
@@ -88,23 +89,14 @@ impl Clones {
         self.claims.remove(&(node, source));
     }
 
-    pub(super) fn findings(&self, tables: &Tables, now: Instant) -> Vec<Finding> {
+    /// Returns the proven clones that still call.
+    pub(super) fn refused(&self, now: Instant) -> Vec<ClonedNode> {
         let calling = self.claims.iter().filter(|(_, claim)| now < claim.last_call + REMEMBERED);
-        let findings = calling.filter_map(|((id, clone), claim)| {
-            Some(finding(tables.nodes.get(id)?.hostname(), claim.original?, *clone))
+        let refused = calling.filter_map(|((id, clone), claim)| {
+            Some(ClonedNode { id: id.clone(), original: claim.original?, clone: *clone })
         });
-        findings.collect()
+        refused.collect()
     }
-}
-
-fn finding(host: &str, original: IpAddr, clone: IpAddr) -> Finding {
-    let what = format!("two hosts have the identity of this node: {original} and {clone}");
-    let effect = format!("{clone} is refused as a clone, and gets no tasks");
-    let remedy = format!(
-        "run `docker swarm leave` on {clone}, and join it again as a new node. If it should replace {original} \
-         instead, shut that host down, and stop swarmnet on {clone} for a minute"
-    );
-    Finding::fault(FindingCode::NodeCloned, host, what, &effect, &remedy)
 }
 
 #[cfg(test)]
@@ -112,7 +104,6 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
-    use crate::world::World;
 
     const OLD: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
     const NEW: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
@@ -138,16 +129,15 @@ mod tests {
     fn a_clone_is_named_and_stays_refused_until_it_stops_calling() {
         let mut clones = Clones::default();
         let node = NodeId::from_text("n1");
-        let tables = World::given("node n1").tables;
         let start = Instant::now();
         clones.admit(&node, NEW, old_host(start), start);
-        assert_eq!(clones.findings(&tables, start), []);
+        assert_eq!(clones.refused(start), []);
 
         let later = start + IN_FLIGHT;
         let refused = Admission::Refused { original: OLD };
         assert_eq!(clones.admit(&node, NEW, old_host(later), later), refused);
-        let findings = format!("{:?}", clones.findings(&tables, later));
-        assert!(findings.contains("10.0.0.1 and 10.0.0.2"), "{findings}");
+        let cloned = ClonedNode { id: node.clone(), original: OLD, clone: NEW };
+        assert_eq!(clones.refused(later), [cloned]);
 
         assert_eq!(clones.admit(&node, NEW, None, later), refused, "the original reboots");
         assert_eq!(clones.admit(&node, OLD, None, later), Admission::Admitted);

@@ -14,9 +14,9 @@ use swarmnet_proto::document;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::assess::{TestScope, assess, is_path_tested};
 use super::inbox::Inbox;
 use super::run::LoopRequest;
+use crate::judge::{Judge, TestScope, is_path_tested};
 use crate::store::Store;
 
 /// Has all nodes test the tunnel to each other; only the leader can.
@@ -26,6 +26,7 @@ use crate::store::Store;
 pub async fn test(
     inbox: &Inbox,
     store: &Store,
+    judge: Judge,
     ids: &mut (dyn IdSource + Send),
 ) -> Result<Connectivity, CallError> {
     let tables = store.snapshot();
@@ -37,7 +38,7 @@ pub async fn test(
     let question =
         NodeQuestion { now: None, test_paths: true, nodes, time_limit: CONNECTIVITY_BOUND };
     let NodeAnswers { asked, found } = ask_nodes(inbox, question, ids).await?;
-    Ok(assess(&TestScope { tables: &tables, asked: &asked }, &found))
+    Ok((judge.connectivity)(&TestScope { tables: &tables, asked: &asked }, &found))
 }
 
 /// Question to all nodes with a session.

@@ -1,4 +1,4 @@
-//! Health check of the swarm: the leader asks all nodes, and judges the answers and the tables.
+//! Health check of the swarm: the leader asks all nodes, and passes the answers and the tables to its judge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,12 +8,11 @@ use swarmnet_model::{CallError, Code, Health, Node, NodeId, NodeState, Role};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::assess::{TestScope, assess, is_path_tested};
 use super::connectivity::{NodeAnswers, NodeQuestion, ask_nodes};
 use super::inbox::Inbox;
 use super::run::LoopRequest;
-use crate::health::{HealthInputs, judge};
 use crate::ids::OsIds;
+use crate::judge::{HealthInputs, Judge, TestScope, is_path_tested};
 use crate::metrics::counters::Counters;
 use crate::raft::{RaftGroup, Reachability};
 use crate::store::Store;
@@ -34,6 +33,7 @@ pub struct HealthChecker {
     pub(crate) store: Store,
     pub(crate) inbox: Inbox,
     pub(crate) own: NodeId,
+    pub(crate) judge: Judge,
     pub(crate) counters: watch::Receiver<Counters>,
     /// Last result and the start of that check: callers that asked before this start share the
     /// result.
@@ -54,7 +54,7 @@ impl HealthChecker {
         }
         let began_at = Instant::now();
         let health = tokio::select! {
-            health = self.judge() => health?,
+            health = self.check() => health?,
             // The nodes answer another leader by now, or none.
             () = self.leadership_ended() => return Err(CallError::no_leader()),
         };
@@ -73,16 +73,16 @@ impl HealthChecker {
         }
     }
 
-    async fn judge(&self) -> Result<HealthByRole, CallError> {
+    async fn check(&self) -> Result<HealthByRole, CallError> {
         let (answers, late_nodes) = self.ask_connected_nodes().await?;
-        let clones = self.inbox.query(|reply| LoopRequest::CloneFindings { reply }).await;
+        let clones = self.inbox.query(|reply| LoopRequest::RefusedClones { reply }).await;
         let clones = clones.map_err(|_| CallError::no_leader())?;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
         let scope = TestScope { tables: &tables, asked: &answers.asked };
-        let connectivity = assess(&scope, &answers.found);
-        let lost_sessions = self.counters.borrow().lost_sessions.clone();
+        let connectivity = (self.judge.connectivity)(&scope, &answers.found);
+        let lost_sessions = self.counters.borrow().lost_sessions.recent.clone();
         let inputs = HealthInputs {
             lost_sessions: &lost_sessions,
             late_nodes: &late_nodes,
@@ -94,7 +94,9 @@ impl HealthChecker {
             connectivity: &connectivity,
             found: &answers.found,
         };
-        Ok([Role::Manager, Role::Worker].map(|role| (role, judge(&inputs, role))).into())
+        Ok([Role::Manager, Role::Worker]
+            .map(|role| (role, (self.judge.health)(&inputs, role)))
+            .into())
     }
 
     /// Asks a second time if a node has connected since the first question.

@@ -16,8 +16,6 @@
 //! sessions.
 
 pub(crate) mod absences;
-pub mod assess;
-mod assess_routing;
 pub mod clones;
 pub mod connectivity;
 mod encoded;

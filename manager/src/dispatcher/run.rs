@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
-use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::limits::{CONNECTIVITY_NODES_MAX, WITHDRAW_BOUND};
 use swarmnet_model::{
     CertificateCommand, Cluster, Feature, IdSource, NodeId, NodeReason, Role, Tables, TaskId,
@@ -27,6 +26,7 @@ use super::liveness::{self, SessionState};
 use super::session::{EncodedUpdate, Session};
 use super::witnesses::Witnesses;
 use crate::discovery::views::NodeViews;
+use crate::judge::ClonedNode;
 use crate::store::Store;
 
 /// Request to the loop from the gRPC service and from managers.
@@ -40,8 +40,8 @@ pub enum LoopRequest {
     IsClone { node_id: NodeId, source: IpAddr, reply: oneshot::Sender<bool> },
     /// A clone leaves the swarm.
     ForgetClone { node_id: NodeId, source: IpAddr },
-    /// Asks for the findings about clones.
-    CloneFindings { reply: oneshot::Sender<Vec<Finding>> },
+    /// Asks for the hosts that are refused as clones.
+    RefusedClones { reply: oneshot::Sender<Vec<ClonedNode>> },
     /// A node sends a heartbeat; the reply is the time until the next heartbeat, or `None` if the
     /// session has ended.
     Heartbeat { node_id: NodeId, session_id: String, reply: oneshot::Sender<Option<Duration>> },
@@ -238,8 +238,8 @@ impl Dispatcher {
                 let _ = reply.send(rival.is_some() || self.clones.contains(&node_id, source));
             }
             LoopRequest::ForgetClone { node_id, source } => self.clones.forget(node_id, source),
-            LoopRequest::CloneFindings { reply } => {
-                let _ = reply.send(self.clones.findings(&self.store.snapshot(), now));
+            LoopRequest::RefusedClones { reply } => {
+                let _ = reply.send(self.clones.refused(now));
             }
             LoopRequest::Open { node_id, addr, source, stream } => {
                 let mut session = Session::new(self.session_id(), addr, now, self.interval());

@@ -35,6 +35,7 @@ use crate::dispatcher::connectivity;
 use crate::dispatcher::inbox::Inbox;
 use crate::dispatcher::run::LoopRequest;
 use crate::ids::OsIds;
+use crate::judge::Judge;
 use crate::raft::{Leader, RaftGroup, Reachability};
 use crate::store::Store;
 
@@ -49,11 +50,18 @@ pub struct ControlService {
     store: Store,
     inbox: Inbox,
     tls: TlsContext,
+    judge: Judge,
 }
 
 impl ControlService {
-    pub fn new(group: Arc<RaftGroup>, store: Store, inbox: Inbox, tls: TlsContext) -> Self {
-        Self { group, store, inbox, tls }
+    pub fn new(
+        group: Arc<RaftGroup>,
+        store: Store,
+        inbox: Inbox,
+        tls: TlsContext,
+        judge: Judge,
+    ) -> Self {
+        Self { group, store, inbox, tls, judge }
     }
 }
 
@@ -101,7 +109,9 @@ impl Control for ControlService {
     ) -> Result<Response<TestConnectivityResponse>, Status> {
         self.tls.require(&request, &[Role::Manager])?;
         let result = match self.group.leader() {
-            Leader::Own => connectivity::test(&self.inbox, &self.store, &mut OsIds).await,
+            Leader::Own => {
+                connectivity::test(&self.inbox, &self.store, self.judge, &mut OsIds).await
+            }
             Leader::Other(_) | Leader::Unknown => Err(CallError::no_leader()),
         };
         Ok(Response::new(TestConnectivityResponse { result: document::encode(&result) }))

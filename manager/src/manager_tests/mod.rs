@@ -29,6 +29,7 @@ use crate::ca::{CertificateRequest, NodeKey, Subject, issue, new_root};
 use crate::encryption::autolock::Autolock;
 use crate::forward;
 use crate::ids::OsIds;
+use crate::judge::Judge;
 use crate::raft::Reachability;
 use crate::raft::storage_tests::forget_commit_mark;
 use crate::store::{Change, ProposeError};
@@ -172,6 +173,7 @@ impl Host {
     fn config(&self, directory: &Path, bootstrap: Option<Vec<Change>>) -> ManagerConfig {
         ManagerConfig {
             probe: Arc::new(|_| true),
+            judge: Judge::SILENT,
             state_dir: directory.to_owned(),
             node_id: NodeId::from_text(&self.id),
             raft_id: self.raft_id,

@@ -1,23 +1,18 @@
-//! Pure: counts the sessions that nodes have lost for lack of heartbeats, and finds flapping nodes. Each manager
-//! reads them from the changes of its tables, so a new leader knows them, too.
+//! Pure: counts the sessions that nodes have lost for lack of heartbeats. Each manager reads them from
+//! the changes of its tables, so a new leader knows them, too.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use swarmnet_model::FindingCode;
-use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{Node, NodeId, NodeState, Tables, Timestamp};
 
-/// Lost sessions within [`WINDOW`] from which a node is flapping.
-const FLAPS: usize = 3;
-const WINDOW: Duration = Duration::from_secs(3_600);
+use crate::judge::LOSSES_KEPT;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LostSessions {
     pub(crate) total: u64,
     /// Times of the last losses of each node, the newest first.
-    recent: BTreeMap<NodeId, Vec<Timestamp>>,
+    pub(crate) recent: BTreeMap<NodeId, Vec<Timestamp>>,
 }
 
 impl LostSessions {
@@ -34,32 +29,13 @@ impl LostSessions {
                 {
                     let times = self.recent.entry(key.clone()).or_default();
                     times.insert(0, new.updated_at);
-                    times.truncate(FLAPS);
+                    times.truncate(LOSSES_KEPT);
                     self.total += 1;
                 }
                 (_, None) => drop(self.recent.remove(key)),
                 _ => {}
             }
         }
-    }
-
-    pub(crate) fn findings(&self, tables: &Tables, now: Timestamp) -> Vec<Finding> {
-        let flapping = self
-            .recent
-            .iter()
-            .filter(|(_, times)| times.get(FLAPS - 1).is_some_and(|at| now.since(*at) < WINDOW));
-        let finding = |node: &Node| {
-            Finding::warning(
-                FindingCode::NodeFlapping,
-                node.hostname(),
-                format!(
-                    "this node is flapping: it has lost its session at least {FLAPS} times within an hour"
-                ),
-                "a longer pause will move its tasks to other nodes",
-                "look for a lack of CPU or memory there (cat /proc/pressure/*), and for packet loss: swarmnet connectivity test",
-            )
-        };
-        flapping.filter_map(|(id, _)| Some(finding(tables.nodes.get(id)?))).collect()
     }
 }
 
@@ -69,19 +45,15 @@ mod tests {
     use crate::world::{START, World};
 
     #[test]
-    fn three_losses_name_a_node_for_an_hour() {
+    fn each_loss_counts_once_and_the_last_ones_are_kept() {
         let [ready, overdue, down] =
             ["", " overdue", " down"].map(|it| World::given(&format!("node n1{it}")).tables);
         let mut lost = LostSessions::default();
-        for round in 1..=3 {
+        for (total, kept) in [(1, 1), (2, 2), (3, LOSSES_KEPT), (4, LOSSES_KEPT)] {
             for (before, after) in [(&ready, &overdue), (&overdue, &down), (&down, &ready)] {
                 lost.follow(before, after, START);
             }
-            assert_eq!(
-                (lost.total, lost.findings(&ready, START).len()),
-                (round, usize::from(round == 3))
-            );
+            assert_eq!((lost.total, lost.recent[&NodeId::from_text("n1")].len()), (total, kept));
         }
-        assert_eq!(lost.findings(&ready, START.plus(WINDOW)), []);
     }
 }

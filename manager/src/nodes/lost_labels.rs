@@ -6,13 +6,13 @@
 use swarmnet_model::Node;
 
 /// Records the labels of `old` that `heir` lacks. The record is no larger than the entry that it outlasts.
-pub(crate) fn note(heir: &mut Node, old: &Node) {
+pub fn note(heir: &mut Node, old: &Node) {
     heir.lost_labels.extend(old.lost_labels.clone());
     heir.lost_labels.extend(old.spec.labels.clone());
     forget_those_set(heir);
 }
 
 /// Ends the record of the labels that a node has again, with any value.
-pub(crate) fn forget_those_set(node: &mut Node) {
+pub fn forget_those_set(node: &mut Node) {
     node.lost_labels.retain(|name, _| !node.spec.labels.contains_key(name));
 }

@@ -2,6 +2,6 @@
 
 pub(crate) mod address;
 pub(crate) mod encryption_switch;
-pub(crate) mod lost_labels;
-pub(crate) mod namesakes;
+pub mod lost_labels;
+pub mod namesakes;
 pub mod rejoin;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use swarmnet_model::{Node, NodeState, Tables};
 
 /// The nodes of a swarm, by host name.
-pub(crate) struct Namesakes<'t> {
+pub struct Namesakes<'t> {
     by_name: BTreeMap<&'t str, Vec<&'t Node>>,
 }
 
 impl<'t> Namesakes<'t> {
-    pub(crate) fn of(tables: &'t Tables) -> Self {
+    pub fn of(tables: &'t Tables) -> Self {
         let mut by_name: BTreeMap<_, Vec<&Node>> = BTreeMap::new();
         for node in tables.nodes.values() {
             by_name.entry(node.hostname()).or_default().push(node);
@@ -19,14 +19,14 @@ impl<'t> Namesakes<'t> {
     }
 
     /// Returns the word by which a command finds a node: its host name, or its ID if the name is ambiguous.
-    pub(crate) fn reference<'n>(&self, node: &'n Node) -> &'n str {
+    pub fn reference<'n>(&self, node: &'n Node) -> &'n str {
         if self.named_like(node).len() > 1 { node.id.as_str() } else { node.hostname() }
     }
 
     /// Returns the node that seems to replace a lost one: the only ready node of its name, if that has joined later.
     ///
     /// Each node chooses its own name, so this may lead to advice, but must never grant anything.
-    pub(crate) fn successor(&self, lost: &Node) -> Option<&'t Node> {
+    pub fn successor(&self, lost: &Node) -> Option<&'t Node> {
         if lost.status.state == NodeState::Ready {
             return None;
         }

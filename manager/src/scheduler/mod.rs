@@ -25,7 +25,7 @@ mod volume_records;
 pub(crate) use balance::Balance;
 pub use plan::{Scheduler, plan};
 pub(crate) use ports::open_ports;
-pub(crate) use start_order::StartGate;
+pub use start_order::StartGate;
 pub(crate) use volume_records::is_move_idle;
 
 #[cfg(test)]

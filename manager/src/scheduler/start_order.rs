@@ -102,7 +102,7 @@ struct Failures {
 }
 
 /// Readiness of the services of a snapshot, read on first use.
-pub(crate) struct StartGate<'t> {
+pub struct StartGate<'t> {
     tables: &'t Tables,
     services: BTreeMap<&'t str, &'t Service>,
     known: BTreeMap<(&'t ServiceId, Condition), Option<Readiness>>,
@@ -111,7 +111,7 @@ pub(crate) struct StartGate<'t> {
 }
 
 impl<'t> StartGate<'t> {
-    pub(crate) fn new(tables: &'t Tables) -> Self {
+    pub fn new(tables: &'t Tables) -> Self {
         Self {
             tables,
             services: BTreeMap::new(),
@@ -181,7 +181,7 @@ impl<'t> StartGate<'t> {
     }
 
     /// Returns an awaited service that is not ready, if the task has started by the timeout.
-    pub(crate) fn passed_over(&mut self, service: &Service, task: &Task) -> Option<String> {
+    pub fn passed_over(&mut self, service: &Service, task: &Task) -> Option<String> {
         let labels = &service.spec.labels;
         let dependencies = labels.options().after.as_ref()?;
         task.assigned_at().filter(|at| *at >= task.created_at.plus(timeout(labels)))?;

@@ -26,6 +26,7 @@ use super::network::{HostId, Network, Stream};
 use super::{HOSTS, TICK};
 use crate::encryption::autolock::Autolock;
 use crate::forward;
+use crate::judge::Judge;
 use crate::raft::has_log;
 use crate::raft::simulated_disk::{self, SimulatedDisk};
 use crate::{Manager, ManagerConfig};
@@ -235,6 +236,7 @@ impl Daemon {
         self.raft_id.store(raft_id, Ordering::Relaxed);
         let config = ManagerConfig {
             probe: Arc::new(|_| true),
+            judge: Judge::SILENT,
             state_dir: self.files.path().to_owned(),
             node_id: node_id(self.id),
             raft_id,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarmnet_model::rules::{local_volumes, unnamed_data};
 use swarmnet_model::{Availability, NodeId, Tables, Task, TaskId, Timestamp};
 
-use crate::health;
 use crate::store::Change;
+use crate::world::status::service_lines;
 
 /// Record of the volumes that is independent of the managers' own.
 #[derive(Default)]
@@ -54,7 +54,7 @@ impl VolumeLaw {
 
     /// Checks that tasks wait only for nodes that cannot take them, and that the status names each wait and each split volume.
     pub(super) fn at_rest(&self, tables: &Tables, now: Timestamp) -> Result<(), String> {
-        let status = health::service_lines(tables, now);
+        let status = service_lines(tables, now);
         for task in tables.tasks.values().filter(|task| task.is_live()) {
             let Some(nodes) = volume_of(task).and_then(|name| self.written.get(&name)) else {
                 continue;

@@ -3,10 +3,10 @@
 use swarmnet_model::{Clock, Timestamp};
 
 /// Time of `at=0`.
-pub(crate) const START: Timestamp = Timestamp(1_000_000_000_000_000_000);
+pub const START: Timestamp = Timestamp(1_000_000_000_000_000_000);
 
 /// Clock that always shows [`START`].
-pub(crate) struct StillClock;
+pub struct StillClock;
 
 impl Clock for StillClock {
     fn now(&self) -> Timestamp {

@@ -32,7 +32,7 @@ impl World {
     }
 
     /// Changes the data of a config, as an update call does.
-    pub(crate) fn change_config(&mut self, name: &str) {
+    pub fn change_config(&mut self, name: &str) {
         let id = FileObjectId::from_text(name);
         let object = &self.tables.file_objects[&id];
         let expected = object.version;

@@ -10,20 +10,27 @@
 //!   config app
 //!   task web.1 t1 n1|- STATE [desired=D] [at=S] [ended=S] [image=I] [iteration=N] [address=10.0.1.3]
 //! ```
+//!
+//! Tests of other crates get it with the feature `testing`.
+#![allow(clippy::unwrap_used, reason = "a wrong line fails the test that has it")]
 
 mod clock;
 mod files;
 mod needs;
 mod node;
+#[cfg(test)]
 mod scenario;
 mod show;
+#[cfg(test)]
+pub(crate) mod status;
+#[cfg(test)]
 mod volumes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use needs::mount;
+pub use needs::mount;
 use swarmnet_model::labels::UPDATE_DEADLINE;
 use swarmnet_model::rules::service_versions::{self, NextVersion};
 use swarmnet_model::task::NetworkAttachmentSpec;
@@ -40,21 +47,22 @@ use crate::allocator::ipam;
 use crate::plan::Plan;
 use crate::store::{Change, Transaction, apply};
 
-pub(crate) use clock::{START, StillClock};
+pub use clock::{START, StillClock};
+#[cfg(test)]
 pub(crate) use scenario::check;
 use show::short;
-pub(crate) use show::{long, show};
+pub use show::{long, show};
 
-pub(crate) struct World {
-    pub(crate) tables: Tables,
-    pub(crate) now: Timestamp,
+pub struct World {
+    pub tables: Tables,
+    pub now: Timestamp,
     last_id: u128,
 }
 
-pub(crate) type Planner = fn(&Tables, Timestamp, &mut dyn swarmnet_model::IdSource) -> Plan;
+pub type Planner = fn(&Tables, Timestamp, &mut dyn swarmnet_model::IdSource) -> Plan;
 
 impl World {
-    pub(crate) fn given(text: &str) -> Self {
+    pub fn given(text: &str) -> Self {
         let mut world = Self { tables: Tables::default(), now: START, last_id: 0 };
         world.tables.version = Version(1);
         world.tables.cluster = Some(Arc::new(cluster()));
@@ -65,7 +73,7 @@ impl World {
     }
 
     /// Adds the object that a line describes.
-    pub(crate) fn line(&mut self, line: &str) {
+    pub fn line(&mut self, line: &str) {
         let words: Vec<_> = line.split_whitespace().collect();
         match words[0] {
             "node" => self.put_node(&words),
@@ -133,12 +141,12 @@ impl World {
     }
 
     /// Returns a copy of a network.
-    pub(crate) fn network(&self, id: &str) -> Network {
+    pub fn network(&self, id: &str) -> Network {
         Network::clone(&self.tables.networks[&NetworkId::from_text(id)])
     }
 
     /// Edits a service in place, as `control` would have it written.
-    pub(crate) fn edit(&mut self, id: &str, edit: impl FnOnce(&mut Service)) {
+    pub fn edit(&mut self, id: &str, edit: impl FnOnce(&mut Service)) {
         let id = ServiceId::from_text(id);
         let mut service = Service::clone(&self.tables.services[&id]);
         edit(&mut service);
@@ -146,7 +154,7 @@ impl World {
     }
 
     /// Writes the records that the given services and tasks lack, as a new leader does.
-    pub(crate) fn migrate(&mut self) {
+    pub fn migrate(&mut self) {
         let mut migration = crate::orchestrator::migration::Migration::default();
         while let Some(plan) = migration.plan(&self.tables, self.now) {
             self.write(plan.changes);
@@ -154,17 +162,17 @@ impl World {
     }
 
     /// Updates the image of a service, as an update call does.
-    pub(crate) fn update_image(&mut self, id: &str, image: &str) {
+    pub fn update_image(&mut self, id: &str, image: &str) {
         self.update(id, &[&format!("image={image}")]);
     }
 
     /// Updates the spec of a service, as an update call does.
-    pub(crate) fn update(&mut self, id: &str, words: &[&str]) {
+    pub fn update(&mut self, id: &str, words: &[&str]) {
         self.write(self.updated(id, words));
     }
 
     /// Returns the changes that an update call writes.
-    pub(crate) fn updated(&self, id: &str, words: &[&str]) -> Vec<Change> {
+    pub fn updated(&self, id: &str, words: &[&str]) -> Vec<Change> {
         let mut service = Service::clone(&self.tables.services[&ServiceId::from_text(id)]);
         let expected = service.spec_version;
         let mut next = service.clone();
@@ -181,30 +189,30 @@ impl World {
         [update].into_iter().chain(consent).collect()
     }
 
-    pub(crate) fn set_node(&mut self, id: &str, state: NodeState) {
+    pub fn set_node(&mut self, id: &str, state: NodeState) {
         let id = NodeId::from_text(id);
         let mut status = self.tables.nodes[&id].status.clone();
         (status.state, status.reason) = (state, None);
         self.write(vec![Change::SetNodeStatus { id, status }]);
     }
 
-    pub(crate) fn drain(&mut self, id: &str, on: bool) {
+    pub fn drain(&mut self, id: &str, on: bool) {
         let mut node = Node::clone(&self.tables.nodes[&NodeId::from_text(id)]);
         node.spec.availability = if on { Availability::Drain } else { Availability::Active };
         let expected = node.spec_version;
         self.write(vec![Change::UpdateNode { node: Box::new(node), expected }]);
     }
 
-    pub(crate) fn wait(&mut self, seconds: u64) {
+    pub fn wait(&mut self, seconds: u64) {
         self.now = self.now.plus(Duration::from_secs(seconds));
     }
 
     /// Returns the number of ids that planners have taken.
-    pub(crate) fn ids_taken(&self) -> u128 {
+    pub fn ids_taken(&self) -> u128 {
         self.last_id
     }
 
-    pub(crate) fn plan(&mut self, planner: Planner) -> Plan {
+    pub fn plan(&mut self, planner: Planner) -> Plan {
         let last_id = &mut self.last_id;
         let mut ids = || {
             *last_id += 1;
@@ -214,7 +222,7 @@ impl World {
     }
 
     /// Applies one plan; returns the changes as text, then the planner's next wake-up time.
-    pub(crate) fn step(&mut self, planner: Planner) -> String {
+    pub fn step(&mut self, planner: Planner) -> String {
         let plan = self.plan(planner);
         let mut text = show(&plan.changes);
         if let Some(wake_at) = plan.wake_at {
@@ -224,7 +232,7 @@ impl World {
         text
     }
 
-    pub(crate) fn write(&mut self, changes: Vec<Change>) {
+    pub fn write(&mut self, changes: Vec<Change>) {
         let index = self.tables.version.0 + 1;
         let transaction = Transaction::after(&self.tables, self.now, changes.into());
         let (tables, outcome) = apply(&self.tables, index, &transaction);
@@ -233,7 +241,7 @@ impl World {
     }
 
     /// Reports a new state of a task, as its agent would.
-    pub(crate) fn report(&mut self, id: &str, reached: &str) {
+    pub fn report(&mut self, id: &str, reached: &str) {
         let id = long(id);
         let task = &self.tables.tasks[&id];
         let node_id = task.node_id.clone().expect("only placed tasks are reported");
@@ -242,7 +250,7 @@ impl World {
     }
 
     /// Returns every task: name, id, node, desired and observed state, image.
-    pub(crate) fn tasks(&self) -> String {
+    pub fn tasks(&self) -> String {
         let mut tasks: Vec<_> = self.tables.tasks.values().collect();
         tasks.sort_by_key(|task| (task.name(), task.logical_time(), task.id.clone()));
         let line = |task: &&Arc<Task>| {
@@ -255,11 +263,11 @@ impl World {
     }
 }
 
-pub(crate) fn at(seconds: u64) -> Timestamp {
+pub fn at(seconds: u64) -> Timestamp {
     START.plus(Duration::from_secs(seconds))
 }
 
-pub(crate) fn cluster() -> Cluster {
+pub fn cluster() -> Cluster {
     let root_ca = swarmnet_model::cluster::RootCa {
         certificate_pem: String::new(),
         key_pem: SecretText::default(),
@@ -274,7 +282,7 @@ pub(crate) fn cluster() -> Cluster {
 }
 
 /// Returns a spec that passes validation: one replica of nginx.
-pub(crate) fn spec(name: &str) -> ServiceSpec {
+pub fn spec(name: &str) -> ServiceSpec {
     ServiceSpec {
         name: name.to_owned(),
         labels: Default::default(),
@@ -291,7 +299,7 @@ pub(crate) fn spec(name: &str) -> ServiceSpec {
 }
 
 /// Returns a service as a call creates it.
-pub(crate) fn service(name: &str, words: &[&str]) -> Service {
+pub fn service(name: &str, words: &[&str]) -> Service {
     let mut service = Service {
         version: Version(1),
         spec_version: Version(1),
@@ -389,7 +397,7 @@ fn attach(id: &str) -> NetworkAttachmentSpec {
 }
 
 /// Parses `[published:]target[/udp|/sctp][@host]`.
-pub(crate) fn port(text: &str) -> PortSpec {
+pub fn port(text: &str) -> PortSpec {
     let (rest, mode) = match text.strip_suffix("@host") {
         Some(rest) => (rest, PublishMode::Host),
         None => (text, PublishMode::Ingress),
@@ -443,7 +451,7 @@ fn task_of(service: &Service, slot: u64) -> Task {
     }
 }
 
-pub(crate) fn state(text: &str) -> TaskState {
+pub fn state(text: &str) -> TaskState {
     let found = TaskState::ALL.into_iter().find(|state| state.as_str() == text);
     found.unwrap_or_else(|| panic!("no such state: {text}"))
 }

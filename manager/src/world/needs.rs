@@ -124,7 +124,7 @@ fn volume(name: &str, driver: Option<LogDriver>) -> Mount {
 }
 
 /// Returns a tmpfs mount at `target`.
-pub(crate) fn mount(target: &str) -> Mount {
+pub fn mount(target: &str) -> Mount {
     Mount {
         kind: MountKind::Tmpfs { size_bytes: None, mode: None, options: Vec::new() },
         source: String::new(),

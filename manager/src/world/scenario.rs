@@ -16,6 +16,7 @@
 use expect_test::ExpectFile;
 use swarmnet_model::{NodeId, NodeState, ServiceId};
 
+use super::status::{service_lines, service_remedies};
 use super::{Planner, World, long};
 use crate::control::service::roll_back;
 use crate::orchestrator::reaper;
@@ -61,8 +62,8 @@ impl World {
             ["allocate"] => return self.settle(allocator::plan),
             ["schedule"] => return self.settle(scheduler::plan),
             ["run"] => return self.run_to_rest(),
-            ["status"] => return crate::health::service_lines(&self.tables, self.now),
-            ["remedies"] => return crate::health::service_remedies(&self.tables, self.now),
+            ["status"] => return service_lines(&self.tables, self.now),
+            ["remedies"] => return service_remedies(&self.tables, self.now),
             ["volume", rest @ ..] => return self.volume_event(rest),
             ["tasks"] => return self.tasks(),
             ["addresses"] => return self.addresses(),

@@ -11,7 +11,7 @@ pub(super) fn short(id: &TaskId) -> String {
 }
 
 /// Returns one line per change.
-pub(crate) fn show(changes: &[Change]) -> String {
+pub fn show(changes: &[Change]) -> String {
     changes.iter().map(|change| show_one(change) + "\n").collect()
 }
 
@@ -90,7 +90,7 @@ fn show_one(change: &Change) -> String {
 }
 
 /// Returns the full form of a generated id such as `#1`; other ids stay unchanged.
-pub(crate) fn long(id: &str) -> TaskId {
+pub fn long(id: &str) -> TaskId {
     let digits = id.strip_prefix('#');
     TaskId::from_text(digits.map_or_else(|| id.to_owned(), |digits| format!("{digits:0>25}")))
 }

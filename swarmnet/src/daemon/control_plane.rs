@@ -18,7 +18,7 @@ use swarmnet_engine_api::{
     RestoreRequest, SwarmEvents,
 };
 use swarmnet_manager::Manager;
-use swarmnet_manager::health::task_history::history;
+use swarmnet_manager::task_history::history;
 use swarmnet_model::FindingCode;
 use swarmnet_model::Service;
 use swarmnet_model::diagnostics::health::Finding;

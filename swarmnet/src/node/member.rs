@@ -338,6 +338,7 @@ async fn start_manager(
         lock: files.lock(),
         clock: Arc::new(SystemClock),
         probe,
+        judge: swarmnet_diagnostics::swarm::JUDGE,
         bootstrap,
     };
     ManagerRole::start(config, files.clone(), file.listening()).await

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use swarmnet_manager::encryption::autolock::Autolock;
+use swarmnet_manager::judge::Judge;
 use swarmnet_manager::store::Change;
 use swarmnet_manager::{Manager, ManagerConfig};
 use swarmnet_model::{Cluster, NodeId, Role};
@@ -44,6 +45,7 @@ impl Place {
     ) -> Host {
         let manager = Manager::start(ManagerConfig {
             probe: Arc::new(|_| true),
+            judge: Judge::SILENT,
             lock: Autolock::default(),
             state_dir: self.files.path().to_owned(),
             node_id: NodeId::from_text(&self.id),

@@ -16,9 +16,9 @@ use swarmnet_proto::v1::VolumeWriter;
 use super::simulation::round;
 use crate::control::changes_of;
 use crate::dispatcher::restored;
-use crate::health::{service_lines, service_remedies};
 use crate::store::Change;
 use crate::world::World;
+use crate::world::status::{service_lines, service_remedies};
 
 const SEEDS: u64 = 150;
 const STEPS: usize = 16;

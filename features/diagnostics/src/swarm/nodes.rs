@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use swarmnet_manager::nodes::lost_labels;
+use swarmnet_manager::nodes::namesakes::Namesakes;
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::name::{shell_word, short_list};
 use swarmnet_model::rules::shared_writers::is_held;
 use swarmnet_model::{FindingCode, Node, NodeId, NodeReason, NodeState, Tables};
 
 use super::progress::is_connecting;
-use crate::nodes::lost_labels;
-use crate::nodes::namesakes::Namesakes;
 
 pub(super) fn down_findings(tables: &Tables) -> Vec<Finding> {
     let namesakes = Namesakes::of(tables);
@@ -145,14 +145,14 @@ fn label_finding(mut node: Node) -> Option<Finding> {
 mod tests {
     use std::time::Duration;
 
+    use swarmnet_manager::control::changes_of;
+    use swarmnet_manager::nodes::rejoin;
+    use swarmnet_manager::store::Change;
+    use swarmnet_manager::world::World;
     use swarmnet_model::Call;
     use swarmnet_model::feature::TooOld;
 
     use super::*;
-    use crate::control::changes_of;
-    use crate::nodes::rejoin;
-    use crate::store::Change;
-    use crate::world::World;
 
     const OLD: &str = "node old down label.db=true label.rack=a;b volume=data wrote=data";
 

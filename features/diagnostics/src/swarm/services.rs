@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use swarmnet_manager::scheduler::StartGate;
 use swarmnet_model::diagnostics::closed_ports;
 use swarmnet_model::diagnostics::health::{Acknowledged, Finding};
 use swarmnet_model::diagnostics::remedies::ignore_command;
@@ -17,7 +18,6 @@ use super::evidence::Evidence;
 use super::slots::{self, Condition, Slot};
 use super::volumes::{self, Copies};
 use super::{calls, idle, jobs, labels, ports};
-use crate::scheduler::StartGate;
 
 pub(super) fn findings(evidence: &Evidence<'_>) -> Vec<Finding> {
     let tables = evidence.tables;

@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use swarmnet_manager::world::{World, port};
 use swarmnet_model::ServiceSpec;
 use swarmnet_model::diagnostics::applications::{
     ApplicationFacts, ClosedPort, Refusal, TaskOutput,
@@ -11,10 +12,9 @@ use swarmnet_model::diagnostics::health::{InProgress, Severity};
 use swarmnet_model::diagnostics::rollout::FailedUpdate;
 use swarmnet_model::network::private_ports::PrivatePort;
 use swarmnet_model::testing::edit_task;
-use swarmnet_model::{ServiceId, TaskId, UpdateState, UpdateStatus};
+use swarmnet_model::{Connectivity, ProbeReport, ServiceId, TaskId, UpdateState, UpdateStatus};
 
 use super::*;
-use crate::world::{World, port};
 
 const LATER: Duration = Duration::from_secs(600);
 
@@ -22,7 +22,7 @@ fn health_for(reader: Role, world: &World, age: Duration, facts: ApplicationFact
     let node = NodeId::from_text("n1");
     let report = ProbeReport { applications: facts, ..ProbeReport::default() };
     let inputs = HealthInputs {
-        lost_sessions: &LostSessions::default(),
+        lost_sessions: &BTreeMap::new(),
         late_nodes: &BTreeSet::new(),
         clones: &[],
         tables: &world.tables,

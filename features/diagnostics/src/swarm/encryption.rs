@@ -106,11 +106,11 @@ fn clear_text(tables: &Tables, ready: &[&Node]) -> Option<Finding> {
 mod tests {
     use std::sync::Arc;
 
+    use swarmnet_manager::world::World;
     use swarmnet_model::diagnostics::health::Severity;
     use swarmnet_model::labels::ENCRYPTION;
 
     use super::*;
-    use crate::world::World;
 
     #[test]
     fn clear_text_is_a_fault_only_if_encryption_was_asked_for_and_cannot_come() {

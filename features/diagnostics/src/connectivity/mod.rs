@@ -2,32 +2,23 @@
 //! between two nodes carries full frames, and if not, where frames get lost and how to mend the
 //! path.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod routing;
 
+use std::collections::BTreeMap;
+
+use swarmnet_manager::judge::{TestScope, is_path_tested};
 use swarmnet_model::defaults::DATA_PATH_PORT;
 use swarmnet_model::diagnostics::connectivity::{
     Connectivity, NodeTested, PathFound, PathTested, ProbeReport, Problem,
 };
-use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
 use swarmnet_model::network::encryption::{ENCRYPTION_PORT, EncryptionScope};
 use swarmnet_model::network::tunnel_overhead;
-use swarmnet_model::{Node, NodeId, NodeState, Tables};
+use swarmnet_model::{Node, NodeId, NodeState};
 
-use super::assess_routing::routing;
-
-/// Cluster that is tested, and the nodes that were asked.
-pub(super) struct TestScope<'a> {
-    pub(super) tables: &'a Tables,
-    pub(super) asked: &'a BTreeSet<NodeId>,
-}
-
-/// True if the swarm is small enough to test the path between each two nodes.
-pub(super) fn is_path_tested(tables: &Tables) -> bool {
-    tables.nodes.len() <= CONNECTIVITY_NODES_MAX
-}
+use self::routing::routing;
 
 /// Returns the test result for every node, and for every tested path from a node with a report to a node that is up.
-pub(super) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, ProbeReport>) -> Connectivity {
+pub(crate) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, ProbeReport>) -> Connectivity {
     let nodes: Vec<_> =
         scope.tables.nodes.values().map(|node| tested(scope, node, found)).collect();
     if !is_path_tested(scope.tables) {
@@ -267,8 +258,12 @@ impl NodePair<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use swarmnet_manager::world::World;
+    use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
+
     use super::*;
-    use crate::world::World;
 
     const MTU: u32 = 1_450;
 

@@ -66,11 +66,11 @@ mod tests {
     use std::sync::Arc;
 
     use expect_test::expect;
+    use swarmnet_manager::world::World;
     use swarmnet_model::NetworkId;
     use swarmnet_model::labels::egress_source::{HOST_IPV4_OPTION, HOST_IPV6_OPTION};
 
     use super::*;
-    use crate::world::World;
 
     #[test]
     fn invalid_stored_values_are_reported() {

@@ -1,8 +1,9 @@
+use swarmnet_manager::world::World;
 use swarmnet_model::diagnostics::connectivity::NodeTested;
 use swarmnet_model::testing::edit_task;
+use swarmnet_model::{Connectivity, ProbeReport};
 
 use super::*;
-use crate::world::World;
 
 /// Returns `severity host: what` of all findings, in their order.
 fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Finding>)]) -> Vec<String> {
@@ -15,7 +16,7 @@ fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Finding>)]) -> Vec<Stri
     });
     let health = judge(
         &HealthInputs {
-            lost_sessions: &LostSessions::default(),
+            lost_sessions: &BTreeMap::new(),
             late_nodes: &BTreeSet::new(),
             clones: &[],
             tables: &world.tables,
@@ -145,7 +146,7 @@ fn a_single_lost_frame_is_no_fault() {
         let world = World::given("node n1 manager\nnode n2");
         let health = judge(
             &HealthInputs {
-                lost_sessions: &LostSessions::default(),
+                lost_sessions: &BTreeMap::new(),
                 late_nodes: &BTreeSet::new(),
                 clones: &[],
                 tables: &world.tables,
@@ -233,7 +234,7 @@ fn a_worker_learns_nothing_of_specs_task_errors_and_hooks() {
             "none",
         );
         let inputs = HealthInputs {
-            lost_sessions: &LostSessions::default(),
+            lost_sessions: &BTreeMap::new(),
             late_nodes: &BTreeSet::new(),
             clones: &[],
             tables: &world.tables,
@@ -268,7 +269,7 @@ fn a_node_that_has_connected_after_the_question_is_in_progress() {
     };
     let health = |late_nodes: &BTreeSet<NodeId>| {
         let inputs = HealthInputs {
-            lost_sessions: &LostSessions::default(),
+            lost_sessions: &BTreeMap::new(),
             late_nodes,
             clones: &[],
             tables: &world.tables,

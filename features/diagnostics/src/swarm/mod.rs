@@ -3,7 +3,7 @@
 //! A fault needs evidence of harm; a guess is a warning, and its remedy opens no access.
 //!
 //! Owns: the texts of findings, each with host, consequence and remedy. Does not own: asking the
-//! nodes (`dispatcher::health_checker`), the checks of a node on itself (`agent::health`).
+//! nodes (`manager/src/dispatcher/health_checker.rs`), the findings of a node about itself (`node`).
 
 mod addresses;
 mod calls;
@@ -19,50 +19,36 @@ mod policy;
 mod ports;
 mod progress;
 mod services;
+mod sessions;
 mod slots;
-pub mod task_history;
 mod traefik;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use swarmnet_manager::judge::{HealthInputs, Judge};
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
 use swarmnet_model::diagnostics::health::{
     Acknowledged, Finding, HOST_SEPARATOR, Health, NodeFacts, take_acknowledged,
 };
-use swarmnet_model::{
-    Connectivity, Node, NodeId, NodeState, ProbeReport, Role, Tables, TaskState, Timestamp,
-};
+use swarmnet_model::{Node, NodeId, NodeState, Role, Tables, TaskState, Timestamp};
 
 use self::evidence::Evidence;
-use crate::metrics::lost_sessions::LostSessions;
+use crate::connectivity::assess;
 
 /// Most findings in one answer.
 const FINDINGS_MAX: usize = 100;
 
-/// State of the leader, and the answers of all nodes.
-pub(crate) struct HealthInputs<'a> {
-    pub(crate) tables: &'a Tables,
-    pub(crate) now: Timestamp,
-    pub(crate) leader: &'a NodeId,
-    /// Managers that do not answer the leader.
-    pub(crate) lost_managers: &'a BTreeSet<NodeId>,
-    pub(crate) lost_sessions: &'a LostSessions,
-    /// Nodes whose session has begun after the question, so that they were not asked.
-    pub(crate) late_nodes: &'a BTreeSet<NodeId>,
-    /// Findings about hosts that the dispatcher refuses as clones.
-    pub(crate) clones: &'a [Finding],
-    pub(crate) connectivity: &'a Connectivity,
-    pub(crate) found: &'a BTreeMap<NodeId, ProbeReport>,
-}
+/// The functions with which a leader answers `swarmnet status` and `swarmnet connectivity test`.
+pub const JUDGE: Judge = Judge { connectivity: assess, health: judge };
 
 /// Returns findings, the worst first, and facts about all nodes, as a node in this role may see them.
-pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
-    let mut findings = inputs.clones.to_vec();
+fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
+    let mut findings = sessions::clones(inputs.tables, inputs.clones);
     findings.extend(nodes::down_findings(inputs.tables));
     findings.extend(manager_finding(inputs));
-    findings.extend(inputs.lost_sessions.findings(inputs.tables, inputs.now));
+    findings.extend(sessions::flapping(inputs.tables, inputs.lost_sessions, inputs.now));
     findings.extend(own_findings(inputs));
     findings.extend(encryption::findings(inputs.tables));
     findings.extend(path_findings(inputs));
@@ -142,22 +128,10 @@ fn summary_for_workers(findings: &[Finding]) -> Option<Finding> {
     })
 }
 
-/// Returns the findings that follow from the tables alone, as `severity: what`.
-#[cfg(test)]
-pub(crate) fn service_lines(tables: &Tables, now: Timestamp) -> String {
+/// Returns the findings about services that follow from the tables alone. The manager's scenarios and simulations
+/// compare them with what the planners do.
+pub fn service_findings(tables: &Tables, now: Timestamp) -> Vec<Finding> {
     services::findings(&Evidence::new(tables, now, &BTreeMap::new()))
-        .iter()
-        .map(|it| format!("{:?}: {}\n", it.severity, it.what))
-        .collect()
-}
-
-/// Returns the remedies of the same findings.
-#[cfg(test)]
-pub(crate) fn service_remedies(tables: &Tables, now: Timestamp) -> String {
-    services::findings(&Evidence::new(tables, now, &BTreeMap::new()))
-        .iter()
-        .map(|finding| format!("to do: {}\n", finding.remedy))
-        .collect()
 }
 
 /// Merges equal findings of several nodes.

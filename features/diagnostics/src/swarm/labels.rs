@@ -1,11 +1,10 @@
 //! Pure: finds starts by timeout, and invalid schedules.
 
+use swarmnet_manager::scheduler::StartGate;
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::labels::SCHEDULE;
 use swarmnet_model::{Service, Task};
-
-use crate::scheduler::StartGate;
 
 /// Returns a finding for a service that has started by the timeout of `swarmnet.after`.
 pub(super) fn early_start(

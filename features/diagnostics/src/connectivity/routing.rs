@@ -58,12 +58,13 @@ mod tests {
     use std::collections::BTreeSet;
     use std::sync::Arc;
 
+    use swarmnet_manager::judge::TestScope;
+    use swarmnet_manager::world::World;
     use swarmnet_model::Connectivity;
     use swarmnet_model::labels::DIRECT_ROUTING;
 
     use super::*;
-    use crate::dispatcher::assess::{TestScope, assess};
-    use crate::world::World;
+    use crate::connectivity::assess;
 
     fn report(to: &str, obstacle: Option<Obstacle>) -> ProbeReport {
         let to = NodeId::from_text(to);

@@ -1,0 +1,4 @@
+//! Diagnostics: turns the facts that managers and agents collect into findings.
+
+mod connectivity;
+pub mod swarm;
