@@ -30,6 +30,7 @@ use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
 use crate::files::{ApiSockets, FileStore, ListenerStore, ManagerFileSource};
 use crate::floating::FloatingAddresses;
+use crate::health::facts::Judge;
 use crate::health::{Checkup, swarm};
 use crate::health::{DaemonChecks, MIGRATION_FOLDER};
 use crate::local_networks::local_networks;
@@ -62,6 +63,7 @@ const NO_SESSION: &str = "no session with a manager yet";
 /// Settings for starting an agent; tests replace engine, data plane and managers.
 pub struct AgentConfig {
     pub daemon_checks: DaemonChecks,
+    pub judge: Judge,
     pub connect: Connect,
     /// Certificate of this node.
     pub certificate: watch::Receiver<NodeCertificate>,
@@ -480,6 +482,7 @@ fn checkup(
     Checkup {
         files: files(config, attacher),
         daemon_checks: Arc::clone(&config.daemon_checks),
+        judge: config.judge,
         hostname: config.daemon.hostname.clone(),
         state_dir: config.state_dir.clone(),
         engine: Arc::clone(&config.engine),

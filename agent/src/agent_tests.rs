@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::*;
 use crate::engine::fake::FakeEngine;
+use crate::health::facts::Judge;
 use crate::task::fixture::{self, FakeWiring, FixedClock};
 
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -277,6 +278,7 @@ impl Stage {
         Agent::start(AgentConfig {
             listeners: Arc::new(NoSupervisor),
             daemon_checks: Arc::new(|_| Box::pin(async { Vec::new() })),
+            judge: Judge { node: |_| Vec::new(), without_leader: |own, _| own },
             connect: Arc::new(move |addr| {
                 let socket = directory.join(addr);
                 let connector = tower::service_fn(move |_| {

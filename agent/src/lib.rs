@@ -36,7 +36,7 @@
 //!
 //! - `session` also keeps the last view on disk. While no manager is reachable, a restarted daemon works from that
 //!   view.
-//! - `health` describes this node's faults in words, and `devices` finds the devices that services ask for.
+//! - `health` collects the facts about this node's faults, and `devices` finds the devices that services ask for.
 //! - `relay` connects this node's API socket to a manager that asks for it.
 //! - `files` keeps the secrets and configs of tasks in memory, and provides their read-only API sockets.
 //! - `task_streams` opens sockets inside tasks, for captures and port forwarding.

@@ -13,7 +13,7 @@ use crate::engine::image_store::CONTAINERD_FOLDER;
 const ENGINE_FOLDER: &str = "/var/lib/docker";
 
 /// Free bytes of a disk below which writes fail soon.
-pub(super) const DISK_FULL: u64 = 50 << 20;
+pub const DISK_FULL: u64 = 50 << 20;
 
 /// Returns a sentence about the disk of a directory if that is full.
 pub fn full_disk(path: &Path) -> Option<String> {
@@ -24,15 +24,15 @@ pub fn full_disk(path: &Path) -> Option<String> {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct DiskSpace {
-    pub(super) path: PathBuf,
+pub struct DiskSpace {
+    pub path: PathBuf,
     /// Size in bytes.
-    pub(super) size: u64,
-    pub(super) used: u64,
+    pub size: u64,
+    pub used: u64,
     /// Bytes that are available without root's reserve.
-    pub(super) free: u64,
+    pub free: u64,
     /// Number of files and folders that can still be created; `None` without such a limit.
-    pub(super) files_free: Option<u64>,
+    pub files_free: Option<u64>,
 }
 
 impl DiskSpace {

@@ -1,12 +1,12 @@
-//! Health checks of this node, worded for administrators.
+//! Health checks of this node.
 //!
-//! Owns: the check of engine, data plane, disk, clock and name servers ([`Checkup`]), and its
-//! evaluation ([`judge`]). Does not own: the health of the whole swarm (the leader asks every
-//! node).
+//! Owns: the check of engine, data plane, disk, clock and name servers ([`Checkup`]), and the [`facts`] that it
+//! collects. Does not own: their evaluation (`features/diagnostics`), the health of the whole swarm (the leader asks
+//! every node).
 
 mod closed_ports;
 mod disk_space;
-mod judge;
+pub mod facts;
 mod name_servers;
 mod observations;
 mod own_ports;
@@ -38,9 +38,8 @@ use crate::files::FileStore;
 use crate::managers::received_view::ReceivedView;
 use crate::managers::task_reports::Reporter;
 use crate::wiring::Wiring;
-use disk_space::DiskSpace;
-pub use disk_space::full_disk;
-use judge::{NodeObservations, judge};
+pub use disk_space::{DISK_FULL, DiskSpace, full_disk};
+use facts::{Judge, NodeObservations};
 
 /// Time between two checks of the data plane: a pass in progress ends in that time, and ongoing
 /// drops increase.
@@ -75,6 +74,7 @@ pub struct Checkup {
     pub hostname: String,
     pub state_dir: PathBuf,
     pub daemon_checks: DaemonChecks,
+    pub judge: Judge,
     pub engine: Arc<dyn Engine>,
     pub files: Arc<FileStore>,
     pub wiring: Arc<dyn Wiring>,
@@ -171,9 +171,10 @@ impl Checkup {
         );
         let now = self.wiring.inspect().await;
         let unserved_packets = now.unserved_packets.saturating_sub(before.unserved_packets);
-        let mut findings = judge(&NodeObservations {
+        let mut findings = (self.judge.node)(&NodeObservations {
             hostname: &self.hostname,
             engine_answers,
+            is_daemon_checked: of_daemon.is_ok(),
             clock_ahead_s: clock_ahead / 1_000_000_000,
             disks: self.disks(),
             old_swarm_age_s: self.old_swarm_age_s(),
@@ -183,10 +184,7 @@ impl Checkup {
             before,
             now,
         });
-        // An engine that does not answer at all has a finding of its own.
-        findings.extend(of_daemon.unwrap_or_else(|_| {
-            Vec::from_iter(engine_answers.then(|| judge::slow_engine(&self.hostname)))
-        }));
+        findings.extend(of_daemon.unwrap_or_default());
         (findings, unserved_packets)
     }
 

@@ -1,4 +1,5 @@
 //! Diagnostics: turns the facts that managers and agents collect into findings.
 
 mod connectivity;
+pub mod node;
 pub mod swarm;

@@ -90,6 +90,7 @@ impl Agents for EngineAgents {
         let (asked, hostname) = (watch::Sender::new(managers), hostname()?);
         let agent = Agent::start(AgentConfig {
             daemon_checks: Arc::clone(&self.checks),
+            judge: swarmnet_diagnostics::node::JUDGE,
             node_id: tls.node_id(),
             certificate: tls.certificate(),
             connect: Arc::new(move |addr| tls.channel(addr)),

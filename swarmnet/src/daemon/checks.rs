@@ -10,6 +10,7 @@ use swarmnet_agent::debug::fill;
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::floating::hook_finding;
 use swarmnet_agent::health::DaemonChecks;
+use swarmnet_diagnostics::node;
 use swarmnet_docker_client::Api;
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::health::Finding;
@@ -127,7 +128,7 @@ async fn tables(
 ) -> anyhow::Result<Vec<Finding>> {
     let judge = move || {
         let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
-        let full = fill::findings(&fill::read(&evidence.maps)?, &host);
+        let full = node::tables::findings(&fill::read(&evidence.maps)?, &host);
         Ok(full.into_iter().chain(bans.finding(&host)).collect())
     };
     tokio::task::spawn_blocking(judge).await?

@@ -1,15 +1,17 @@
 //! Pure: findings that `swarmnet status` shows about a node: limits and texts.
 
-use std::net::IpAddr;
+mod leader;
+pub mod tables;
+
 use std::time::Duration;
 
+use swarmnet_agent::health::facts::{Judge, NodeObservations};
+use swarmnet_agent::health::{DISK_FULL, DiskSpace};
+use swarmnet_agent::wiring::plane_state::{Dropped, OwnedPort, PlaneState};
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::short_list;
-
-use super::disk_space::{DISK_FULL, DiskSpace};
-use crate::wiring::plane_state::{Dropped, OwnedPort, PlaneState};
 
 /// Clock difference in seconds up to which no finding is raised.
 const CLOCK_S_MAX: i64 = 10;
@@ -22,25 +24,10 @@ const FILES_FULL: u64 = 1_000;
 /// Age in seconds from which the copy of a Docker swarm that has migrated counts as forgotten.
 const OLD_SWARM_S_MAX: i64 = 30 * 86_400;
 
-pub(super) struct NodeObservations<'a> {
-    pub(super) hostname: &'a str,
-    pub(super) engine_answers: bool,
-    /// Seconds by which this node's clock is ahead of the leader's.
-    pub(super) clock_ahead_s: i64,
-    pub(super) disks: Vec<DiskSpace>,
-    /// Age in seconds of the copy that a migration from Docker Swarm has left.
-    pub(super) old_swarm_age_s: Option<i64>,
-    /// All name servers of the host, if none answers.
-    pub(super) silent_name_servers: Vec<IpAddr>,
-    /// Published TCP ports that the host itself does not reach, each with the reason.
-    pub(super) unreachable_ports: Vec<(u16, String)>,
-    /// Percentage of retransmissions, with the task.
-    pub(super) retransmitting: Option<(u64, String)>,
-    pub(super) before: PlaneState,
-    pub(super) now: PlaneState,
-}
+/// The functions with which an agent words its findings.
+pub const JUDGE: Judge = Judge { node: judge, without_leader: leader::findings };
 
-pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Finding> {
+fn judge(seen: &NodeObservations<'_>) -> Vec<Finding> {
     let host = seen.hostname;
     let mut findings = Vec::new();
     if !seen.engine_answers {
@@ -71,10 +58,14 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Finding> {
             "check `dns` in the engine's daemon.json, or /etc/resolv.conf",
         ));
     }
+    // An engine that does not answer at all has a finding of its own.
+    if seen.engine_answers && !seen.is_daemon_checked {
+        findings.push(slow_engine(host));
+    }
     findings
 }
 
-pub(super) fn slow_engine(host: &str) -> Finding {
+fn slow_engine(host: &str) -> Finding {
     Finding::warning(
         FindingCode::CheckIncomplete,
         host,
@@ -229,6 +220,7 @@ mod tests {
         NodeObservations {
             hostname: "node01",
             engine_answers: true,
+            is_daemon_checked: true,
             clock_ahead_s: 1,
             disks: vec![DiskSpace {
                 path: "/".into(),
