@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use futures::stream::{self, BoxStream};
 use swarmnet_agent::dataplane::inputs::node_rules::NodeRules;
 use swarmnet_agent::firewall::read::foreign::FirewallMode;
+use swarmnet_diagnostics::text::untrusted;
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_engine_api::LocalNode;
 use swarmnet_migrate::{Addresses, Host, RunningNode, Settings, StateFiles};
@@ -20,7 +21,7 @@ use swarmnet_proto::transport::NodeIdentity;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::check_config::{self, CheckMark};
-use crate::cli::{confirm, output};
+use crate::cli::confirm;
 use crate::clock::SystemClock;
 use crate::config::{Config, firewall_mode};
 use crate::docker_socket::{DirectoryWatch, DockerSocket, SocketHolder};
@@ -140,7 +141,7 @@ impl Host for ThisHost {
     }
 
     fn plain(&self, text: &str) -> String {
-        output::plain(text)
+        untrusted::plain(text)
     }
 }
 

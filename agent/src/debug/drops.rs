@@ -1,13 +1,12 @@
 //! `swarmnet debug drops`: dropped packets by reason, with cause and remedy.
 
-use std::fmt;
 use std::path::Path;
 
 use serde::Serialize;
 use swarmnet_ebpf::drops::counts;
 
+use super::DebugError;
 use super::evidence::Evidence;
-use super::{DebugError, table};
 
 /// Drop reasons with packets since the node joined.
 #[derive(Debug, Serialize)]
@@ -27,8 +26,7 @@ pub struct DroppedFor {
     pub quiet: bool,
 }
 
-/// Reads maps and files, and makes the view. Quiet reasons are left out of the table, never of the
-/// JSON.
+/// Reads maps and files, and makes the view, which includes the quiet reasons.
 ///
 /// # Errors
 /// `DebugError`.
@@ -52,23 +50,4 @@ pub fn of(evidence: &Evidence) -> Result<DropsView, DebugError> {
         quiet: drop.reason.quiet,
     });
     Ok(DropsView { drops: drops.collect() })
-}
-
-impl fmt::Display for DropsView {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let row = |drop: &DroppedFor| {
-            vec![
-                drop.reason.to_owned(),
-                drop.packets.to_string(),
-                drop.bytes.to_string(),
-                drop.cause.to_owned(),
-                drop.fix.to_owned(),
-            ]
-        };
-        let rows: Vec<_> = self.drops.iter().filter(|drop| !drop.quiet).map(row).collect();
-        if rows.is_empty() {
-            return writeln!(f, "nothing but normal noise was dropped");
-        }
-        table::write(f, &["REASON", "PACKETS", "BYTES", "CAUSE", "FIX"], &rows)
-    }
 }

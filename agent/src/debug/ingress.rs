@@ -1,7 +1,6 @@
 //! `swarmnet debug ingress`: published ports, the addresses at which they are served, and the
 //! uplinks of this node.
 
-use std::fmt;
 use std::path::Path;
 
 use serde::Serialize;
@@ -15,8 +14,8 @@ use swarmnet_model::PublishedPort;
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::view::services;
 
+use super::DebugError;
 use super::evidence::Evidence;
-use super::{DebugError, table};
 use crate::dataplane::ingress::plan::prefix;
 use crate::dataplane::ingress::served_ports;
 use crate::dataplane::ingress::{floating, ipv6};
@@ -200,59 +199,4 @@ fn targets(evidence: &Evidence) -> Result<Vec<IngressTarget>, DebugError> {
         });
     }
     Ok(found)
-}
-
-/// Returns `8080/tcp`, or `10.0.0.1:8080/tcp` if only one address answers.
-fn published(port: &IngressPort) -> String {
-    let number = format!("{}/{}", port.published, port.protocol);
-    match &port.address {
-        None => number,
-        Some(address) if address.contains(':') => format!("[{address}]:{number}"),
-        Some(address) => format!("{address}:{number}"),
-    }
-}
-
-impl fmt::Display for IngressView {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let note = |port: &IngressPort| match (&port.owner, port.slots) {
-            (Some(program), _) => format!("belongs to {program}"),
-            (None, 0) => "no backend".to_owned(),
-            (None, _) => String::new(),
-        };
-        let row = |port: &IngressPort| {
-            vec![
-                published(port),
-                port.target.to_string(),
-                port.service.clone(),
-                port.mode.to_owned(),
-                port.slots.to_string(),
-                port.clients
-                    .as_ref()
-                    .map_or_else(|| "all".to_owned(), |clients| clients.join(", ")),
-                note(port),
-            ]
-        };
-        let rows: Vec<_> = self.ports.iter().map(row).collect();
-        table::write(
-            f,
-            &["PUBLISHED", "TARGET", "SERVICE", "MODE", "SLOTS", "CLIENTS", "NOTE"],
-            &rows,
-        )?;
-        writeln!(f)?;
-        if !self.floating.is_empty() {
-            let rows: Vec<_> = self.floating.iter().map(FloatingAddress::row).collect();
-            table::write(f, &FloatingAddress::HEADER, &rows)?;
-            writeln!(f)?;
-        }
-        let row = |t: &IngressTarget| {
-            vec![t.task.clone(), t.gateway.clone(), format!("{}/{}", t.port, t.protocol)]
-        };
-        let rows: Vec<_> = self.targets.iter().map(row).collect();
-        table::write(f, &["TASK HERE", "GATEWAY ADDRESS", "PORT"], &rows)?;
-        writeln!(f)?;
-        writeln!(f, "heard on:  {}", self.addresses.join(", "))?;
-        writeln!(f, "uplinks:   {}", self.uplinks.join(", "))?;
-        let reserved: Vec<_> = self.reserved.iter().map(ToString::to_string).collect();
-        writeln!(f, "reserved:  {}", reserved.join(", "))
-    }
 }

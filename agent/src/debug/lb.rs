@@ -1,7 +1,6 @@
 //! `swarmnet debug lb`: VIPs and published ports → backends, with their share of new flows.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::Path;
 
 use serde::Serialize;
@@ -9,8 +8,8 @@ use swarmnet_ebpf::abi::{BE_ACTIVE, BE_DOWN, BE_DRAINING};
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::map::Backends;
 
+use super::DebugError;
 use super::evidence::Evidence;
-use super::{DebugError, table};
 use crate::dataplane::balancer::observe::services;
 use crate::dataplane::balancer::{ServiceEntry, maglev, rendezvous};
 use crate::dataplane::ingress::served_ports;
@@ -187,65 +186,8 @@ fn state(state: u8) -> &'static str {
     }
 }
 
-impl fmt::Display for LbView {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut rows = Vec::new();
-        for service in &self.services {
-            let head =
-                |first: bool, text: &str| if first { text.to_owned() } else { String::new() };
-            let new_flows = service.new_flows.to_string();
-            let bytes = service.bytes.to_string();
-            if service.backends.is_empty() {
-                let none =
-                    [service.service.as_str(), &service.frontend, "none", "", "", "", "", ""];
-                let mut row: Vec<String> = none.iter().map(|cell| (*cell).to_owned()).collect();
-                row.extend([new_flows, bytes]);
-                rows.push(row);
-                continue;
-            }
-            for (at, backend) in service.backends.iter().enumerate() {
-                rows.push(vec![
-                    head(at == 0, &service.service),
-                    head(at == 0, &service.frontend),
-                    backend.task.clone(),
-                    backend.node.clone(),
-                    backend.address.clone(),
-                    backend.state.to_owned(),
-                    format!("{:.1}%", backend.share_percent),
-                    backend.flows.to_string(),
-                    head(at == 0, &new_flows),
-                    head(at == 0, &bytes),
-                ]);
-            }
-        }
-        let header = [
-            "SERVICE",
-            "FRONTEND",
-            "TASK",
-            "NODE",
-            "ADDRESS",
-            "STATE",
-            "SHARE",
-            "FLOWS",
-            "NEW FLOWS",
-            "BYTES",
-        ];
-        table::write(f, &header, &rows)?;
-        for short in self.services.iter().filter(|s| s.slots < s.slots_wanted) {
-            let LbService { service, frontend, slots, slots_wanted, .. } = short;
-            writeln!(
-                f,
-                "{service} ({frontend}) has {slots} slots instead of {slots_wanted}: this node's table \
-                 of slots is full, and new connections spread less evenly"
-            )?;
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
     use swarmnet_ebpf::abi::{BE_MESH, Backend, Be16, Port, PortKey, SVC_USED, Service, SlotRange};
     use swarmnet_ebpf::map::Svc;
     use swarmnet_ebpf::memory::MemoryMaps;
@@ -278,12 +220,16 @@ mod tests {
         };
         evidence.numbers.last_service = 1;
         evidence.numbers.services.insert(ServiceKey::Mesh(ServiceId::from_text("web")), 1);
-        expect![[r#"
-            SERVICE  FRONTEND       TASK       NODE    ADDRESS  STATE   SHARE  FLOWS  NEW FLOWS  BYTES
-            web      30000->80/tcp  backend 1  node 0  0.0.0.0  active  25.0%  0      0          0
-                                    backend 2  node 0  0.0.0.0  active  75.0%  0
-            web (30000->80/tcp) has 4 slots instead of 251: this node's table of slots is full, and new connections spread less evenly
-        "#]]
-        .assert_eq(&of(&evidence).unwrap().to_string());
+        let view = of(&evidence).unwrap();
+        let [web] = &view.services[..] else { panic!("{view:?}") };
+        assert_eq!((web.service.as_str(), web.frontend.as_str()), ("web", "30000->80/tcp"));
+        assert_eq!((web.slots, web.slots_wanted), (4, 251));
+        let line = |it: &LbBackend| {
+            format!("{} on {}: {} {}", it.task, it.node, it.state, it.share_percent)
+        };
+        assert_eq!(
+            Vec::from_iter(web.backends.iter().map(line)),
+            ["backend 1 on node 0: active 25", "backend 2 on node 0: active 75"]
+        );
     }
 }

@@ -1,8 +1,8 @@
 //! Read-only views of this node's data plane for people: entries of the maps, by name.
 //!
-//! Owns: `swarmnet debug lb|overlay|ingress|drops`. The views read only pinned maps and the agent's
-//! files, so they work without a daemon. They show the entries of the maps; an entry without a name
-//! in the files is shown as a number.
+//! Owns: the data of `swarmnet debug lb|overlay|ingress|drops`; their text is in `features/diagnostics`. The views read
+//! only pinned maps and the agent's files, so they work without a daemon. They show the entries of the maps; an entry
+//! without a name in the files is shown as a number.
 //!
 //! ```text
 //!   pinned maps ─┐
@@ -31,7 +31,6 @@ pub mod overlay;
 mod parties;
 mod policy;
 mod port_owners;
-pub mod table;
 mod traffic;
 pub mod tunnels;
 mod walk;

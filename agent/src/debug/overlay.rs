@@ -1,7 +1,6 @@
 //! `swarmnet debug overlay`: networks, addresses with their node and device, and the other nodes.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::Path;
 
 use serde::Serialize;
@@ -11,8 +10,8 @@ use swarmnet_ebpf::abi::{
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Unanswered, Vnis};
 use swarmnet_model::view::backends;
 
+use super::DebugError;
 use super::evidence::Evidence;
-use super::{DebugError, table};
 use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::netlink::tunnel_namespace::TunnelNamespace;
 
@@ -155,44 +154,5 @@ fn name(evidence: &Evidence, key: &EpKey, ep: &Ep) -> String {
             backends(&evidence.view).find(holds).map_or_else(String::new, |b| b.task_name.clone())
         }
         _ => String::new(),
-    }
-}
-
-impl fmt::Display for OverlayView {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let row = |n: &OverlayNetwork| {
-            let flags = [n.internal.then_some("internal"), n.encrypted.then_some("encrypted")];
-            let flags = flags.into_iter().flatten().collect::<Vec<_>>().join(", ");
-            vec![n.vni.to_string(), n.name.clone(), n.subnet.clone(), flags]
-        };
-        let rows: Vec<_> = self.networks.iter().map(row).collect();
-        table::write(f, &["VNI", "NETWORK", "SUBNET", "FLAGS"], &rows)?;
-        writeln!(f)?;
-        let row = |e: &OverlayEndpoint| {
-            let kind = e.kind.to_owned();
-            vec![e.network.clone(), e.address.clone(), kind, e.name.clone(), e.place.clone()]
-        };
-        let rows: Vec<_> = self.endpoints.iter().map(row).collect();
-        table::write(f, &["NETWORK", "ADDRESS", "KIND", "NAME", "PLACE"], &rows)?;
-        writeln!(f)?;
-        let row = |p: &OverlayPeer| {
-            let note = if p.silent { " (has not answered a connection)" } else { "" };
-            let scope = if p.encrypts_all_traffic {
-                "all traffic"
-            } else {
-                "only networks with the option"
-            };
-            let encryption = match (&p.public_key, &p.last_handshake) {
-                (None, _) if p.encrypts_all_traffic => {
-                    " (no traffic passes: its key is unknown)".to_owned()
-                }
-                (None, _) => String::new(),
-                (Some(_), None) => format!(" ({scope} encrypted: no handshake yet)"),
-                (Some(_), Some(time)) => format!(" ({scope} encrypted: last handshake {time})"),
-            };
-            vec![p.node.clone(), format!("{}{note}{encryption}", p.address)]
-        };
-        let rows: Vec<_> = self.peers.iter().map(row).collect();
-        table::write(f, &["PEER", "ADDRESS"], &rows)
     }
 }

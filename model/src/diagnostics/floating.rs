@@ -21,20 +21,3 @@ pub struct FloatingAddress {
     #[serde(default)]
     pub standbys: Vec<String>,
 }
-
-impl FloatingAddress {
-    /// Columns of [`Self::row`].
-    pub const HEADER: [&str; 4] = ["FLOATING ADDRESS", "HOLDER", "LAST MOVE", "CAUSE"];
-
-    /// Returns the cells for a table.
-    pub fn row(&self) -> Vec<String> {
-        let time = self.moved_at.map(|at| format!("{:.19}Z", at.to_string()));
-        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-        vec![
-            self.address.to_string(),
-            or_dash(self.holder.clone()),
-            or_dash(time),
-            self.cause.clone(),
-        ]
-    }
-}

@@ -107,17 +107,6 @@ pub enum RolloutState {
     Failed(FailedUpdate),
 }
 
-impl Health {
-    /// True if the tasks run, and only the missing data of volumes keeps a rollout from succeeding.
-    pub fn lacks_only_data(&self) -> bool {
-        let mut blocking =
-            self.findings.iter().filter(|finding| finding.blocks_rollout()).peekable();
-        self.in_progress.is_empty()
-            && blocking.peek().is_some()
-            && blocking.all(|finding| finding.code == FindingCode::VolumeDataMissing)
-    }
-}
-
 /// Follows some services through successive health checks.
 pub struct Rollout {
     stable_time: Duration,

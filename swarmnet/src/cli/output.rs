@@ -5,7 +5,8 @@ use std::fmt;
 use std::io::{self, Write as _};
 
 use serde::Serialize;
-use swarmnet_agent::debug::table;
+use swarmnet_diagnostics::text::table;
+use swarmnet_diagnostics::text::untrusted::{plain, plain_lines};
 
 use super::common::ListFormat;
 
@@ -55,31 +56,4 @@ pub(crate) fn print_json_lines(items: &[impl Serialize]) -> anyhow::Result<()> {
 pub(crate) fn print_names(names: impl Iterator<Item = impl AsRef<str>>) -> io::Result<()> {
     let names: BTreeSet<_> = names.map(|name| plain(name.as_ref())).collect();
     names.iter().try_for_each(|name| writeln!(stdout(), "{name}"))
-}
-
-/// Removes the prefix that the managers' errors have for the sake of Docker's clients.
-pub(crate) fn without_rpc_prefix(text: &str) -> String {
-    let mut parts = text.split("rpc error: code = ");
-    let first = parts.next();
-    let messages =
-        parts.map(|part| part.split_once(" desc = ").map_or(part, |(_, message)| message));
-    first.into_iter().chain(messages).collect()
-}
-
-/// Replaces the control characters of a text, except for line ends and tabs.
-pub(crate) fn plain_lines(text: &str) -> String {
-    text.replace(|char: char| char.is_control() && !matches!(char, '\n' | '\t'), " ")
-}
-
-/// Replaces all control characters of a text that must not start a new line.
-pub(crate) fn plain(text: &str) -> String {
-    without_rpc_prefix(text).replace(char::is_control, " ")
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn escapes_are_replaced() {
-        assert_eq!(super::plain_lines("\u{1b}[31ma\r\u{9b}\n✓"), " [31ma  \n✓");
-    }
 }

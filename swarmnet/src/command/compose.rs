@@ -8,13 +8,14 @@ use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use swarmnet_compose::{DeployOptions, Host, ProjectOptions, RunOptions, deploy, print_stack};
+use swarmnet_diagnostics::text::{status, untrusted};
 use swarmnet_docker_client::Api;
 use swarmnet_model::Timestamp;
 use swarmnet_model::clock::Clock as _;
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::service::image_push::PushRequest;
 
-use super::{api, image, status};
+use super::{api, image};
 use crate::cli::{ComposeAction, ProjectArgs, output};
 use crate::clock::SystemClock;
 
@@ -110,7 +111,7 @@ impl Host for ThisHost<'_> {
     }
 
     fn plain(&self, text: &str) -> String {
-        output::plain(text)
+        untrusted::plain(text)
     }
 
     fn finding_text(&self, finding: &Finding) -> String {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use swarmnet_diagnostics::text::history::{HEADER, row};
 use swarmnet_model::diagnostics::activity::HistoryEntry;
-use swarmnet_model::moment::{duration_text, time_text};
 
 use super::api::ask;
-use crate::cli::output::{plain, print_names, print_rows};
+use crate::cli::output::{print_names, print_rows};
 use crate::cli::{ListFormat, ListQuery};
 
 pub(super) fn run(query: &ListQuery, period: Duration) -> anyhow::Result<()> {
@@ -15,17 +15,5 @@ pub(super) fn run(query: &ListQuery, period: Duration) -> anyhow::Result<()> {
     if query.format() == ListFormat::Names {
         return Ok(print_names(entries.iter().map(|entry| &entry.subject))?);
     }
-    print_rows(query.format(), &entries, &["TIME (UTC)", "EVENT"], row)
-}
-
-fn row(entry: &HistoryEntry) -> Vec<String> {
-    let mut what = plain(&entry.what);
-    if entry.count > 1 {
-        what += &format!(
-            " ({} times in {})",
-            entry.count,
-            duration_text(entry.last_time.since(entry.time))
-        );
-    }
-    vec![time_text(entry.time), what]
+    print_rows(query.format(), &entries, &HEADER, row)
 }

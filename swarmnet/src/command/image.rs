@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::{anyhow, bail, ensure};
+use swarmnet_diagnostics::text::untrusted::plain;
 use swarmnet_docker_client::objects::Service;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::name::{shell_word, short_list};
@@ -14,7 +15,7 @@ use swarmnet_model::volume_move::size_text;
 
 use super::api::{ask, ask_json, follow};
 use crate::cli::ImageAction;
-use crate::cli::output::{plain, print_rows, stdout};
+use crate::cli::output::{print_rows, stdout};
 
 const UPDATE_HINT: &str = "Running tasks keep their image until they restart, or until: docker service update --force SERVICE";
 const SHORT_ID_DIGITS: usize = 12;

@@ -1,32 +1,16 @@
 //! `swarmnet jobs`.
 
+use swarmnet_diagnostics::text::jobs::{HEADER, row};
 use swarmnet_model::Clock as _;
-use swarmnet_model::Timestamp;
 use swarmnet_model::diagnostics::activity::ListedJob;
-use swarmnet_model::moment::duration_text;
 
 use super::api::ask;
 use crate::cli::ListQuery;
-use crate::cli::output::{plain, print_rows};
+use crate::cli::output::print_rows;
 use crate::clock::SystemClock;
 
 pub(super) fn run(query: &ListQuery) -> anyhow::Result<()> {
     let jobs: Vec<ListedJob> = ask(&query.daemon.socket, "GET /swarm/jobs", &[])?;
     let now = SystemClock.now();
-    let header = ["JOB", "SCHEDULE", "LAST RUN", "RESULT", "LAST SUCCESS", "NEXT RUN"];
-    print_rows(query.format(), &jobs, &header, |job| row(job, now))
-}
-
-fn row(job: &ListedJob, now: Timestamp) -> Vec<String> {
-    let ago = |time| format!("{} ago", duration_text(now.since(time)));
-    let last = job.runs.first();
-    let cells = [
-        Some(job.name.clone()),
-        job.schedule.as_deref().map(plain),
-        last.map(|run| ago(run.started_at)),
-        last.map(|run| run.result.as_str().to_owned()),
-        job.last_success.map(ago),
-        job.next_run.map(|time| format!("in {}", duration_text(time.since(now)))),
-    ];
-    cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())).into()
+    print_rows(query.format(), &jobs, &HEADER, |job| row(job, now))
 }

@@ -8,7 +8,6 @@ mod check_config;
 mod completion;
 mod compose;
 mod connectivity;
-mod connectivity_routing;
 mod daemon;
 mod debug;
 mod docker_socket;
@@ -26,7 +25,6 @@ mod settings;
 mod setup;
 mod stats;
 mod status;
-mod status_evidence;
 mod version;
 mod volume;
 mod volume_backup;
@@ -34,7 +32,8 @@ mod volume_prune;
 
 use std::process::ExitCode;
 
-use crate::cli::output;
+use swarmnet_diagnostics::text::untrusted::{plain_lines, without_rpc_prefix};
+
 use crate::cli::{Cli, Command, ConnectivityAction};
 use crate::sockets::plugin_standby;
 
@@ -78,10 +77,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         // A closed pipe means that the reader needs no more output.
         Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!(
-                "swarmnet: {}",
-                output::plain_lines(&output::without_rpc_prefix(&format!("{error:#}")))
-            );
+            eprintln!("swarmnet: {}", plain_lines(&without_rpc_prefix(&format!("{error:#}"))));
             ExitCode::FAILURE
         }
     }

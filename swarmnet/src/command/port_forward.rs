@@ -16,6 +16,7 @@ use nix::unistd::{dup2_stderr, dup2_stdout, geteuid};
 use serde_json::Value;
 use socket2::SockRef;
 use swarmnet_agent::netlink::sock_diag::SockDiag;
+use swarmnet_diagnostics::text::untrusted::plain;
 use swarmnet_docker_client::transport::Upgraded;
 use swarmnet_engine_api::forward_connection;
 use swarmnet_model::diagnostics::task_stream::ForwardRequest;
@@ -26,7 +27,6 @@ use tokio::sync::Semaphore;
 
 use super::api::{ask_json, runtime, stream};
 use crate::cli::ForwardArgs;
-use crate::cli::output::plain;
 use crate::tcp::accept::accept;
 
 const ROUTE: &str = "POST /swarm/port/connect";

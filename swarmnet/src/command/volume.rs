@@ -6,7 +6,7 @@ use std::io::{IsTerminal as _, stdin};
 use std::path::Path;
 
 use anyhow::bail;
-use swarmnet_agent::debug::table;
+use swarmnet_diagnostics::text::table;
 use swarmnet_model::NodeId;
 use swarmnet_model::volume_move::{
     Acceptance, CopyReference, CopyState, ExportRequest, ImportRequest, ListedVolume, MoveProgress,

@@ -1,6 +1,7 @@
 //! `swarmnet debug dns`.
 
 use anyhow::{bail, ensure};
+use swarmnet_diagnostics::text::debug::dns::NameText;
 use swarmnet_model::diagnostics::query::{NameAnswer, Question};
 
 use crate::cli::output::stdout;
@@ -16,11 +17,7 @@ pub(super) fn run(args: &DnsArgs) -> anyhow::Result<()> {
         writeln!(out, "{}", serde_json::to_string_pretty(&answer)?)?;
         return Ok(());
     }
-    for (addr, holder) in answer.addresses.iter().zip(&answer.holders) {
-        writeln!(out, "{addr}  {holder}")?;
-    }
-    writeln!(out, "networks of {from}: {}", answer.networks.join(", "))?;
-    writeln!(out, "other names: {}", answer.otherwise)?;
+    write!(out, "{}", NameText { answer: &answer, from })?;
     if let Some(policy) = &answer.refused_by {
         bail!("the network policy of {from} does not allow the name {name}: egress={policy}");
     }

@@ -1,10 +1,12 @@
 //! `swarmnet debug overlay`.
 
 use swarmnet_agent::debug::overlay;
+use swarmnet_diagnostics::text::debug::overlay::OverlayText;
 
 use super::print::print;
 use crate::cli::ViewArgs;
 
 pub(super) fn run(args: &ViewArgs) -> anyhow::Result<()> {
-    print(&overlay::view(&args.bpffs, &args.state_dir)?, args)
+    let view = overlay::view(&args.bpffs, &args.state_dir)?;
+    print(&view, &OverlayText(&view), args)
 }

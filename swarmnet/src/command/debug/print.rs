@@ -8,9 +8,13 @@ use crate::cli::output::stdout;
 use crate::cli::{Output, ViewArgs};
 
 /// Prints a view in the requested format.
-pub(super) fn print(view: &(impl Display + Serialize), args: &ViewArgs) -> anyhow::Result<()> {
+pub(super) fn print(
+    view: &impl Serialize,
+    text: &impl Display,
+    args: &ViewArgs,
+) -> anyhow::Result<()> {
     let text = match args.output.format {
-        Output::Table => view.to_string(),
+        Output::Table => text.to_string(),
         Output::Json => serde_json::to_string_pretty(view)?,
     };
     writeln!(stdout(), "{}", text.trim_end())?;

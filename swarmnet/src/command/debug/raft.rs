@@ -1,5 +1,6 @@
 //! `swarmnet debug raft`.
 
+use swarmnet_diagnostics::text::debug::raft::RaftText;
 use swarmnet_model::diagnostics::query::{Question, RaftFacts};
 
 use crate::cli::output::stdout;
@@ -13,16 +14,6 @@ pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
         writeln!(out, "{}", serde_json::to_string_pretty(&facts)?)?;
         return Ok(());
     }
-    let RaftFacts { leader, term, last, applied, snapshot, members } = facts;
-    writeln!(out, "leader: {}, in term {term}", leader.as_deref().unwrap_or("none"))?;
-    writeln!(out, "this manager: {last} entries, {applied} applied, {snapshot} in its snapshot")?;
-    for (name, reached) in members {
-        match reached {
-            Some(reached) => {
-                writeln!(out, "{name}: has {reached}, lacks {}", last.saturating_sub(reached))?;
-            }
-            None => writeln!(out, "{name}: only the leader knows its progress")?,
-        }
-    }
+    write!(out, "{}", RaftText(&facts))?;
     Ok(())
 }

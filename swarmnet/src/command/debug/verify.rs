@@ -1,6 +1,7 @@
 //! `swarmnet debug verify`.
 
 use anyhow::ensure;
+use swarmnet_diagnostics::text::debug::verify::DifferenceText;
 use swarmnet_model::diagnostics::health::Difference;
 
 use crate::cli::output::stdout;
@@ -12,14 +13,7 @@ pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let mut out = stdout();
     match args.output.format {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&differences)?)?,
-        Output::Table => {
-            for Difference { between, what } in &differences {
-                writeln!(out, "✗ {}: {what}", between.as_str())?;
-            }
-            if differences.is_empty() {
-                writeln!(out, "✓ managers, node, kernel and containers agree")?;
-            }
-        }
+        Output::Table => write!(out, "{}", DifferenceText(&differences))?,
     }
     ensure!(differences.is_empty(), "{} difference(s)", differences.len());
     Ok(())

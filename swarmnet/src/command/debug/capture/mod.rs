@@ -1,6 +1,5 @@
 //! `swarmnet debug capture`. Packets go to the standard output or a file, all else to the error output.
 
-mod line;
 mod pcapng;
 
 use std::collections::BTreeMap;
@@ -9,6 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures::StreamExt as _;
+use swarmnet_diagnostics::text::debug::packet_line;
+use swarmnet_diagnostics::text::untrusted::plain;
 use swarmnet_docker_client::transport::Upgraded;
 use swarmnet_model::TaskId;
 use swarmnet_model::diagnostics::task_stream::{CaptureRequest, Record};
@@ -20,7 +21,7 @@ use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::CaptureArgs;
-use crate::cli::output::{plain, stdout};
+use crate::cli::output::stdout;
 use crate::command::api::stream;
 use pcapng::Pcapng;
 
@@ -134,7 +135,11 @@ impl Output {
                 let task = self.tasks.get(&packet.task).context(UNKNOWN)?;
                 match &mut self.file {
                     Some(file) => file.packet(task.interface, &packet, bytes)?,
-                    None => writeln!(stdout(), "{}", plain(&line::of(&task.name, &packet, bytes)))?,
+                    None => writeln!(
+                        stdout(),
+                        "{}",
+                        plain(&packet_line::of(&task.name, &packet, bytes))
+                    )?,
                 }
                 self.packets += 1;
             }

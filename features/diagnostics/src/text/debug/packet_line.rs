@@ -6,7 +6,7 @@ use etherparse::{EtherType, LaxNetSlice, LaxSlicedPacket, TcpSlice, TransportSli
 use swarmnet_model::diagnostics::task_stream::{Packet, SLL_BYTES};
 
 /// Returns time in UTC, task, direction and headers.
-pub(super) fn of(task: &str, packet: &Packet, bytes: &[u8]) -> String {
+pub fn of(task: &str, packet: &Packet, bytes: &[u8]) -> String {
     let (seconds, micros) = (packet.time.as_secs() % 86_400, packet.time.subsec_micros());
     let time =
         format!("{:02}:{:02}:{:02}.{micros:06}", seconds / 3_600, seconds / 60 % 60, seconds % 60);

@@ -1,11 +1,11 @@
-//! Text of the tasks in `swarmnet status SERVICE`.
+//! Pure: text of the tasks in `swarmnet status SERVICE`.
 
 use std::fmt::{self, Write};
 
 use swarmnet_model::Health;
 use swarmnet_model::diagnostics::task_evidence::{Counted, TaskEvidence};
 
-use crate::cli::output::plain;
+use super::untrusted::plain;
 
 pub(super) fn write(output: &mut impl Write, health: &Health) -> fmt::Result {
     for task in &health.tasks {
