@@ -49,7 +49,7 @@ pub fn ports(text: &str) -> String {
 }
 
 /// Returns a keyword in lower case.
-pub(crate) fn keyword(text: &str) -> String {
+pub fn keyword(text: &str) -> String {
     bare(text).to_lowercase()
 }
 

@@ -7,6 +7,7 @@
 mod closed_ports;
 mod disk_space;
 pub mod facts;
+mod log_lines;
 mod name_servers;
 mod observations;
 mod own_ports;

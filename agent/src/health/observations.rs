@@ -8,13 +8,14 @@ use futures::StreamExt as _;
 use futures::stream::iter;
 use swarmnet_model::diagnostics::applications::ApplicationFacts;
 use swarmnet_model::diagnostics::task_evidence::{
-    Counted, LOG_LINES_READ, Listener, Observations, distinct_lines, without_escapes,
+    Counted, Listener, Observations, without_escapes,
 };
 use swarmnet_model::view::assigned;
 use swarmnet_model::{PredefinedNetwork, Task, TaskId, TaskState};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
+use super::log_lines::{LOG_LINES_READ, distinct_lines};
 use super::{Checkup, task_output};
 use crate::task_sockets;
 

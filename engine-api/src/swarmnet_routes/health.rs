@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
+use swarmnet_model::diagnostics::failed_update::FailedUpdate;
 use swarmnet_model::diagnostics::health::{Finding, take_acknowledged};
-use swarmnet_model::diagnostics::rollout::FailedUpdate;
 use swarmnet_model::name::{shell_word, short_list};
 use swarmnet_model::service::image_name::{BUILT_IMAGES, registry};
 use swarmnet_model::service::stack_of;

@@ -1,8 +1,9 @@
 //! `swarmnet compose`: runs a Compose project as a stack.
 //!
 //! Owns: the conversion to a stack file (`convert`, pure), the decisions of a deploy (`plan`, pure), its steps
-//! (`command`), and one-off commands (`run`). Does not own: the command line and the connection to the daemon, which
-//! the binary provides (`host.rs`), or the parsing of Compose files, which is left to Docker Compose.
+//! (`command`), the rule for its wait (`rollout`, pure), and one-off commands (`run`). Does not own: the command line and
+//! the connection to the daemon, which the binary provides (`host.rs`), or the parsing of Compose files, which is left
+//! to Docker Compose.
 //!
 //! ```text
 //!   docker compose config ─► lock ─► observe ─► plan, check ─► copy images ─► docker stack deploy ─► wait, compare ─► retire
@@ -20,6 +21,7 @@ mod convert;
 mod host;
 mod observed;
 mod plan;
+pub mod rollout;
 mod run;
 
 pub use command::{deploy, print_stack};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::failed_update::FailedUpdate;
 use super::floating::FloatingAddress;
-use super::rollout::FailedUpdate;
 use super::task_evidence::TaskEvidence;
 use crate::finding_code::FindingCode;
 use crate::name::short_list;

@@ -5,12 +5,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
+use swarmnet_compose::rollout::{Rollout, RolloutState, STABLE_TIME};
 use swarmnet_diagnostics::text::status::HealthText;
 use swarmnet_diagnostics::text::untrusted::plain;
 use swarmnet_diagnostics::verdict;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::Health;
-use swarmnet_model::diagnostics::rollout::{FailedUpdate, Rollout, RolloutState, STABLE_TIME};
+use swarmnet_model::diagnostics::failed_update::FailedUpdate;
 use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::short_list;
 

@@ -6,6 +6,7 @@
 
 mod client;
 mod live;
+mod remedies;
 mod replicas;
 mod target;
 
@@ -16,7 +17,6 @@ use serde_json::Value;
 use swarmnet_model::diagnostics::query::{
     Arrival, End, Loss, NameAnswer, Question, Start, Trace, TraceRequest, TraceStep, Walk,
 };
-use swarmnet_model::diagnostics::remedies::{allow_command, connect_command};
 use swarmnet_model::labels::EGRESS;
 use swarmnet_model::service::short_name;
 use swarmnet_model::{Node, NodeId, PredefinedNetwork, Tables, Task};
@@ -26,6 +26,7 @@ use crate::ask::ask;
 use crate::body;
 use crate::error::ApiError;
 use crate::reply::{self, Answer};
+use remedies::{allow_command, connect_command};
 use target::{
     Caller, HostModePort, caller, host_mode_ports, node, not_served_by, published, service, split,
 };

@@ -9,7 +9,6 @@ use serde_json::Value;
 use swarmnet_docker_client::inventory::Owner;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::Health;
-use swarmnet_model::diagnostics::rollout::{Rollout, RolloutState};
 use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::short_list;
 
@@ -17,6 +16,7 @@ use super::observe::{inventory, of_stack};
 use crate::convert::document::{items, text};
 use crate::host::Host;
 use crate::observed::deployed::DeployedService;
+use crate::rollout::{Rollout, RolloutState};
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// Time for which a service may have a problem: many programs fail until their database is ready.

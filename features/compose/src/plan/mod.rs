@@ -24,7 +24,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::Value;
-use swarmnet_model::diagnostics::rollout::{LONG_STABLE_TIME, STABLE_TIME};
 
 pub(crate) use self::changes::{SkippedJob, digest};
 pub(crate) use self::files::FileData;
@@ -38,6 +37,7 @@ use crate::convert::{Input, convert, read_stack, service_name};
 use crate::host::DeployOptions;
 use crate::observed::Observed;
 use crate::observed::record::Record;
+use crate::rollout::{LONG_STABLE_TIME, STABLE_TIME};
 
 /// The fields from `copies` on are in the order in which a deploy applies them.
 pub(crate) struct Plan {

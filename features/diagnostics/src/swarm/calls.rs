@@ -9,7 +9,6 @@ use std::time::Duration;
 use swarmnet_model::FindingCode;
 use swarmnet_model::diagnostics::flows::Flow;
 use swarmnet_model::diagnostics::health::Finding;
-use swarmnet_model::diagnostics::remedies::ignore_command;
 use swarmnet_model::labels::{ALLOW, EGRESS};
 use swarmnet_model::name::{closest, short_list};
 use swarmnet_model::rules::up_to_date::is_up_to_date;
@@ -17,6 +16,7 @@ use swarmnet_model::service::stack_of;
 use swarmnet_model::{Service, ServiceId, ServiceMode, ServiceSpec, Tables, Task};
 
 use super::evidence::Evidence;
+use super::remedies::ignore_command;
 use super::slots::DEPLOY_TIME;
 
 /// Fewer failed lookups may be a probe, unless the name is similar to that of a service.

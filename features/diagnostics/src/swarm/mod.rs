@@ -18,6 +18,7 @@ mod nodes;
 mod policy;
 mod ports;
 mod progress;
+mod remedies;
 mod services;
 mod sessions;
 mod slots;

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use swarmnet_model::diagnostics::applications::ClosedPort;
 use swarmnet_model::diagnostics::health::Finding;
-use swarmnet_model::diagnostics::remedies::ignore_command;
 use swarmnet_model::labels::PUBLISH_ALLOW;
 use swarmnet_model::name::short_list;
 use swarmnet_model::network::private_ports::is_private;
@@ -16,6 +15,7 @@ use swarmnet_model::rules::private_ports;
 use swarmnet_model::{FindingCode, NodePort, PublishMode, Service, Task};
 
 use super::evidence::Evidence;
+use super::remedies::ignore_command;
 
 /// Time in which a program may open its published port.
 const START_TIME: Duration = Duration::from_secs(60);

@@ -8,8 +8,8 @@ use swarmnet_model::ServiceSpec;
 use swarmnet_model::diagnostics::applications::{
     ApplicationFacts, ClosedPort, Refusal, TaskOutput,
 };
+use swarmnet_model::diagnostics::failed_update::FailedUpdate;
 use swarmnet_model::diagnostics::health::{InProgress, Severity};
-use swarmnet_model::diagnostics::rollout::FailedUpdate;
 use swarmnet_model::network::private_ports::PrivatePort;
 use swarmnet_model::testing::edit_task;
 use swarmnet_model::{Connectivity, ProbeReport, ServiceId, TaskId, UpdateState, UpdateStatus};

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use swarmnet_manager::scheduler::StartGate;
 use swarmnet_model::diagnostics::closed_ports;
 use swarmnet_model::diagnostics::health::{Acknowledged, Finding};
-use swarmnet_model::diagnostics::remedies::ignore_command;
 use swarmnet_model::policy::restrictions::check_rollback;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::RestartCondition;
@@ -15,6 +14,7 @@ use swarmnet_model::{
 
 use super::causes::{self, Cause};
 use super::evidence::Evidence;
+use super::remedies::ignore_command;
 use super::slots::{self, Condition, Slot};
 use super::volumes::{self, Copies};
 use super::{calls, idle, jobs, labels, ports};
