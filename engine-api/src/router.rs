@@ -14,7 +14,7 @@ use crate::changes;
 use crate::docker_routes::remote_container::AnsweringNode;
 use crate::docker_routes::{
     attach, container, events, file_object, info, logs, network, node, remote_container, service,
-    stop, stream_type, swarm, task, volume, wait,
+    stop, stream_type, swarm, task, task_stop, volume, wait,
 };
 use crate::error::ApiError;
 use crate::large_bodies::Turn;
@@ -54,6 +54,9 @@ pub(crate) async fn route(
     let mut request = request.map(body::arriving);
     let _turn = Turn::attach(&mut request, &app.large_bodies);
     let exchange = Exchange { app, caller, version, path, query, request, calls: None };
+    if let Some(answer) = task_stop::answer(&exchange).await? {
+        return Ok(answer);
+    }
     let answering_node = remote_container::answering_node(exchange).await?;
     let (AnsweringNode::This(exchange) | AnsweringNode::Other { exchange, .. }) = &answering_node;
     if let ["exec", id, "json"] = exchange.path.segments().as_slice() {

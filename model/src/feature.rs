@@ -51,6 +51,8 @@ pub enum Feature {
     PrivatePorts,
     /// All traffic between two nodes is encrypted if one of them has a public address.
     EncryptedNodes,
+    /// The call that stops a single task.
+    TaskStops,
 }
 
 /// Row of the table of features.
@@ -71,6 +73,7 @@ impl Feature {
         Self::LiftedRestrictions,
         Self::PrivatePorts,
         Self::EncryptedNodes,
+        Self::TaskStops,
     ];
 
     pub(crate) fn row(self) -> FeatureRow {
@@ -97,6 +100,9 @@ impl Feature {
                 level: Level(44),
                 release: "0.6",
             },
+            Self::TaskStops => {
+                FeatureRow { title: "stops of single tasks", level: Level(45), release: "0.6" }
+            }
         }
     }
 }

@@ -142,6 +142,7 @@ pub fn service(id: &str) -> ServiceItem {
         publish: Default::default(),
         floats_host_ports: false,
         vip_prefer: None,
+        keeps_failing_tasks: false,
     }
 }
 
@@ -201,6 +202,7 @@ pub fn assigned(task: Task) -> AssignedTask {
     AssignedTask {
         task: task.into(),
         withdrawn: false,
+        stop_delay: Default::default(),
         registry_auth: None,
         newest_registry_auth: None,
         policy: Default::default(),

@@ -25,6 +25,7 @@ pub(super) struct TaskEntry {
     pub(super) memory: TaskMemory,
     /// Time at which the task was asked to end.
     ending_since: Option<Instant>,
+    stop_delay: Duration,
     /// True if an event concerns the task since the last check.
     dirty: bool,
     /// Cancels the current work; present while a worker has the task.
@@ -44,6 +45,7 @@ impl TaskEntry {
             goal,
             memory: TaskMemory::default(),
             ending_since: goal.is_end().then(Instant::now),
+            stop_delay: assigned.map_or(Duration::ZERO, |assigned| assigned.stop_delay),
             dirty: true,
             working: None,
             wake_at: None,
@@ -83,6 +85,7 @@ impl TaskEntry {
             self.task = Some(Arc::clone(&assigned.task));
             self.logins = Logins::of(assigned);
         }
+        self.stop_delay = assigned.map_or(Duration::ZERO, |assigned| assigned.stop_delay);
         if goal == self.goal {
             return;
         }
@@ -143,6 +146,7 @@ impl TaskEntry {
             goal: self.goal,
             memory: self.memory.clone(),
             waited: self.ending_since.map_or(Duration::ZERO, |since| since.elapsed()),
+            stop_delay: self.stop_delay,
             view: Arc::clone(view),
             cancel,
         }

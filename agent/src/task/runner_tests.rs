@@ -12,6 +12,19 @@ use crate::task::fixture;
 use crate::wiring::{GATEWAY_LABEL_VALUE, NETWORK_LABEL};
 
 #[tokio::test(start_paused = true)]
+async fn without_managers_a_task_stops_after_its_delay() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    node.tell([web(1, DesiredState::Running)], true);
+    node.reaches(1, TaskState::Running).await;
+    let stop_delay = Duration::from_secs(20);
+    node.tell([AssignedTask { stop_delay, ..web(1, DesiredState::Shutdown) }], true);
+    node.pass(20).await;
+    assert_eq!(node.status(1).state, TaskState::Running);
+    node.reaches(1, TaskState::Shutdown).await;
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_task_is_run_stopped_and_removed_with_its_networks() {
     let mut node = node(&Arc::new(FakeEngine::new()));
     node.tell([web(1, DesiredState::Running)], true);

@@ -76,6 +76,8 @@ pub(super) struct StepInput<'a> {
     pub(super) released: bool,
     /// Time since the task was asked to end, or the container was reported as unhealthy.
     pub(super) waited: Duration,
+    /// As [`AssignedTask::stop_delay`].
+    pub(super) stop_delay: Duration,
     pub(super) now: Timestamp,
 }
 

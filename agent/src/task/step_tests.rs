@@ -75,6 +75,7 @@ impl World {
                 has_engine_stopped: self.status.is_engine_away(),
                 released: self.released,
                 waited: self.waited,
+                stop_delay: Duration::ZERO,
                 now: Timestamp(1),
             });
             if let Some(status) = step.status {

@@ -49,6 +49,7 @@ pub(super) fn withdrawal_left(input: &StepInput<'_>) -> Option<Duration> {
         Goal::Run { withdrawn } | Goal::Stop { withdrawn } => withdrawn,
         Goal::Prepare | Goal::Vanish => false,
     };
-    let left = WITHDRAW_LOCAL_BOUND.checked_sub(input.waited).filter(|left| !left.is_zero());
+    let bound = WITHDRAW_LOCAL_BOUND.saturating_add(input.stop_delay);
+    let left = bound.checked_sub(input.waited).filter(|left| !left.is_zero());
     left.filter(|_| input.status.state == TaskState::Running && !withdrawn)
 }

@@ -74,6 +74,7 @@ pub(super) struct Job {
     pub(super) goal: Goal,
     pub(super) memory: TaskMemory,
     pub(super) waited: Duration,
+    pub(super) stop_delay: Duration,
     pub(super) view: Arc<NodeView>,
     /// Cancels a preparation whose task is no longer wanted.
     pub(super) cancel: CancellationToken,
@@ -296,6 +297,7 @@ impl Worker {
                 has_engine_stopped: self.has_engine_stopped(&job.memory, &status),
                 released: job.memory.released,
                 waited: job.waited,
+                stop_delay: job.stop_delay,
                 now: self.clock.now(),
             });
             if let Some(mut next) = step.status {

@@ -20,6 +20,7 @@ pub(crate) mod stream_type;
 pub(crate) mod swarm;
 pub(crate) mod swarm_networks;
 pub(crate) mod task;
+pub(crate) mod task_stop;
 pub(crate) mod volume;
 pub(crate) mod volume_names;
 pub(crate) mod wait;

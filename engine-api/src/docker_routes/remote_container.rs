@@ -46,7 +46,6 @@ pub(crate) async fn answering_node(mut x: Exchange) -> Result<AnsweringNode, Api
             x.path = renamed(&path, id);
             AnsweringNode::Other { exchange: x, node }
         }
-        ["containers", _, ..] if !works_remotely(&x) => AnsweringNode::This(x),
         ["containers", name, ..] if is_task_name(name) => {
             if is_local(&x.app, name).await {
                 return Ok(AnsweringNode::This(x));
@@ -77,20 +76,7 @@ pub(crate) async fn answering_node(mut x: Exchange) -> Result<AnsweringNode, Api
     })
 }
 
-/// True for requests that only read from a container or work inside. Stopping or changing a task's
-/// container is left to the service, and to users on the container's own node.
-fn works_remotely(x: &Exchange) -> bool {
-    let path = x.path.segments();
-    let what = path.get(2).copied().unwrap_or_default();
-    match *x.request.method() {
-        Method::GET | Method::HEAD => true,
-        Method::POST => ["exec", "attach", "resize"].contains(&what),
-        Method::PUT => what == "archive",
-        _ => false,
-    }
-}
-
-async fn is_local(app: &App, container: &str) -> bool {
+pub(super) async fn is_local(app: &App, container: &str) -> bool {
     app.engine.get_json(&format!("/containers/{}/json", encode(container))).await.is_ok()
 }
 
@@ -138,13 +124,13 @@ async fn find(x: &Exchange, name: &str) -> Result<Option<(Option<NodeId>, String
 
 /// Returns the engine's reference for the container of a task: the id, which stays valid after a
 /// rename.
-fn container(task: &Task) -> String {
+pub(super) fn container(task: &Task) -> String {
     let known = task.status.container.as_ref().map(|container| container.container_id.clone());
     known.filter(|id| !id.is_empty()).unwrap_or_else(|| task.container_name())
 }
 
 /// Returns the newest task of that name with a container; a running task comes first.
-fn newest<'a>(tasks: impl Iterator<Item = &'a Task>, name: &str) -> Option<&'a Task> {
+pub(super) fn newest<'a>(tasks: impl Iterator<Item = &'a Task>, name: &str) -> Option<&'a Task> {
     let named = tasks.filter(|task| task.name() == name || task.container_name() == name);
     let placed =
         named.filter(|task| task.node_id.is_some() && task.status.state > TaskState::Assigned);
@@ -154,7 +140,7 @@ fn newest<'a>(tasks: impl Iterator<Item = &'a Task>, name: &str) -> Option<&'a T
 
 /// True for `web.1`, `web.1.<task id>` and names in global services, with a node id in place of the
 /// number. False for a task id alone, by which `docker inspect` means the task.
-fn is_task_name(name: &str) -> bool {
+pub(super) fn is_task_name(name: &str) -> bool {
     let is_id = |part: &str| {
         part.len() == ID_LENGTH
             && part.bytes().all(|b| b.is_ascii_digit() || b.is_ascii_lowercase())
@@ -184,14 +170,19 @@ fn renamed(path: &Path, name: &str) -> Path {
     Path { version: path.version, ..Path::parse(&rest) }
 }
 
+/// Returns 404, as in Docker, if the caller may not reach other nodes.
+pub(super) fn check_access(x: &Exchange) -> Result<(), ApiError> {
+    RemoteAccess::of_request(x)
+        .check("No such container on this node")
+        .map_err(|refusal| ApiError::not_found(refusal.message()))
+}
+
 /// Passes a request on to another node.
 ///
 /// # Errors
 /// 404, as in Docker, if the caller may not reach other nodes; 503 if the node cannot be reached.
 pub(crate) async fn answer(x: Exchange, node: NodeId) -> Answer {
-    RemoteAccess::of_request(&x)
-        .check("No such container on this node")
-        .map_err(|refusal| ApiError::not_found(refusal.message()))?;
+    check_access(&x)?;
     let (control, tracker) = (x.app.control.clone(), x.app.tracker.clone());
     let hostname = x
         .app

@@ -6,7 +6,7 @@ use std::time::Duration;
 use swarmnet_model::{Call, CallError, IdSource, Reply, SentCall, Tables, Timestamp};
 use tokio::time::timeout;
 
-use super::{cluster, file_object, network, node, policy, pushed_tags, service, volume};
+use super::{cluster, file_object, network, node, policy, pushed_tags, service, task, volume};
 use crate::ids::OsIds;
 use crate::raft::RaftGroup;
 use crate::store::{CarriedOut, Change, ProposeError, Refused, Store};
@@ -134,6 +134,7 @@ pub(super) fn decide(
             None => service::roll_back(tables, id, *version, now),
         },
         Call::RemoveService { id } => service::remove(tables, id),
+        Call::StopTask { id } => task::stop(tables, id),
         Call::CreateNetwork { spec } => network::create(tables, spec, now, ids),
         Call::CreateNodeNetwork { spec } => network::create_on_nodes(tables, spec, now, ids),
         Call::SetNetworkPolicy { id, labels } => policy::set(tables, id, labels),

@@ -20,6 +20,7 @@ mod pushed_tags;
 pub(crate) mod service;
 mod subnet;
 mod subnet6;
+mod task;
 mod validate;
 mod volume;
 pub(crate) mod volume_consent;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use swarmnet_model::labels::network_modes::{DirectRoutingMode, EncryptionMode};
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::network::publish::PublishRules;
+use swarmnet_model::rules::stop_delay::stop_delay;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
 use swarmnet_model::view::{
@@ -13,8 +14,8 @@ use swarmnet_model::view::{
     Settings,
 };
 use swarmnet_model::{
-    AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, PublishMode, Service, Tables,
-    Task, TaskReason, TaskState, policy,
+    AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, PublishMode, Service,
+    ServiceId, Tables, Task, TaskReason, TaskState, policy,
 };
 
 use super::port_versions;
@@ -241,6 +242,11 @@ pub(super) fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     }
 }
 
+/// True if a task of the service gets new connections.
+pub(crate) fn has_active_backend(tables: &Tables, service: &ServiceId) -> bool {
+    tables.tasks.of(service).any(|task| backend_state(tables, task) == BackendState::Active)
+}
+
 fn network_item(network: &Network) -> NetworkItem {
     NetworkItem {
         id: network.id.clone(),
@@ -286,6 +292,7 @@ fn service_item(
         publish,
         floats_host_ports: floats_host_ports(service),
         vip_prefer: service.spec.options().vip_prefer.clone(),
+        keeps_failing_tasks: service.spec.options().eject == Some(false),
     };
     let known = !item.ports.is_empty()
         || !item.vips.is_empty()
@@ -304,10 +311,10 @@ pub(super) fn assigned(
     let [registry_auth, newest] = logins.of(&task.service_id, &task.spec.container.image);
     let newest_registry_auth = newest.filter(|_| !task.status.state.is_terminal());
     let policy = policy::labels::for_nodes(tables.service_labels(task));
-    let task = Arc::clone(task);
     Item::Task(Box::new(AssignedTask {
-        task,
+        task: Arc::clone(task),
         withdrawn,
+        stop_delay: stop_delay(tables, task).time,
         registry_auth,
         newest_registry_auth,
         policy,

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
+use swarmnet_model::labels::traefik;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
@@ -254,7 +255,11 @@ impl NodeViews {
             if has_other_policy && self.tables.cluster.as_ref().is_some_and(|it| it.uses_policy) {
                 changed.items.insert(ItemKey::Settings);
             }
-            if differs || has_other_policy {
+            let stop_delay = |service: Option<&Arc<Service>>| {
+                let labels = &service?.spec.labels;
+                Some((labels.options().stop_delay, traefik::calls_tasks(labels)))
+            };
+            if differs || has_other_policy || stop_delay(old) != stop_delay(new) {
                 self.note_tasks_of(&id, changed);
             }
             wants_other_facts |= differs;

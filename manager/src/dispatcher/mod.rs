@@ -18,6 +18,7 @@
 pub(crate) mod absences;
 pub mod clones;
 pub mod connectivity;
+mod drains;
 mod encoded;
 mod files;
 pub mod health_checker;

@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::absences::{Absences, NodeProbe};
 use super::clones::{Admission, Clones, Holder};
+use super::drains::Drains;
 use super::encoded::PackedCache;
 use super::liveness::{self, SessionState};
 use super::session::{EncodedUpdate, Session};
@@ -147,10 +148,8 @@ struct Dispatcher {
     clones: Clones,
     leads_since: Instant,
     witnesses: Witnesses,
-    /// Stopping tasks, each with the start of the drain.
-    draining: BTreeMap<TaskId, Instant>,
+    drains: Drains,
     views: NodeViews,
-    withdrawn: BTreeSet<TaskId>,
     /// Until then, a new leader has too few sessions to know which nodes use a backend.
     cold_until: Instant,
     /// Latest time of the next pass.
@@ -179,9 +178,8 @@ pub async fn run(
         clones: Clones::default(),
         leads_since: Instant::now(),
         witnesses: Witnesses::default(),
-        draining: BTreeMap::new(),
+        drains: Drains::default(),
         views: NodeViews::default(),
-        withdrawn: BTreeSet::new(),
         cold_until: Instant::now() + WITHDRAW_BOUND,
         due: Instant::now(),
         send_cost: Duration::ZERO,
@@ -267,7 +265,7 @@ impl Dispatcher {
                     session.note_message(now);
                     session.acknowledge(generation);
                 }
-                return self.draining.len() > self.withdrawn.len();
+                return self.drains.awaits_nodes();
             }
             LoopRequest::Probe { command, reply } => {
                 // The caller may have given up; then the nodes' reports are dropped.
@@ -378,11 +376,11 @@ impl Dispatcher {
         self.views.follow(tables);
         self.expire(tables, now);
         self.write_statuses(tables, now);
-        self.withdraw(now);
+        self.withdraw(tables, now);
         let mut cache = PackedCache::default();
         self.send(tables, &mut cache, now);
         // The views sent just now may withdraw a task that no node was using.
-        if self.withdraw(now) {
+        if self.withdraw(tables, now) {
             self.send(tables, &mut cache, now);
         }
         // After the statuses, which need the answers to the previous question, and after a session's first view.
@@ -468,30 +466,18 @@ impl Dispatcher {
     }
 
     /// Finds the tasks whose stop signal may be sent; true if this pass has found new ones.
-    fn withdraw(&mut self, now: Instant) -> bool {
-        let stopping = self.views.stopping();
-        self.draining.retain(|task, _| stopping.contains(task));
-        self.withdrawn.retain(|task| stopping.contains(task));
-        let known = self.withdrawn.len();
+    fn withdraw(&mut self, tables: &Tables, now: Instant) -> bool {
         let warm = now >= self.cold_until;
         let backends = self.connected.values().map(|connected| connected.session.backends());
         let using: Vec<_> = backends.filter(|backends| !backends.is_idle()).collect();
-        for task in stopping {
-            if self.withdrawn.contains(task) {
-                continue;
-            }
-            let since = *self.draining.entry(task.clone()).or_insert(now);
-            let everywhere = using.iter().all(|backends| backends.is_withdrawn(task));
-            if (warm && everywhere) || now >= since + WITHDRAW_BOUND {
-                self.withdrawn.insert(task.clone());
-            }
-        }
-        self.withdrawn.len() > known
+        let is_withdrawn =
+            |task: &TaskId| warm && using.iter().all(|backends| backends.is_withdrawn(task));
+        self.drains.advance(tables, self.views.stopping(), is_withdrawn, now)
     }
 
     /// Sends the missing changes to every session, except to slow sessions.
     fn send(&mut self, tables: &Tables, cache: &mut PackedCache, now: Instant) {
-        self.views.withdraw(&self.withdrawn);
+        self.views.withdraw(self.drains.finished());
         let views = &self.views;
         let managers = managers(tables);
         let interval = self.interval();
@@ -538,11 +524,7 @@ impl Dispatcher {
 
     fn wake_at(&self, now: Instant) -> Instant {
         let deadlines = self.connected.values().map(|c| c.session.deadline);
-        let drains = self
-            .draining
-            .iter()
-            .filter(|(task, _)| !self.withdrawn.contains(*task))
-            .map(|(_, since)| *since + WITHDRAW_BOUND);
+        let drains = self.drains.due();
         let grace = self.period() * HEARTBEATS_MISSED_MAX;
         let awaited = self.absences.deadlines(grace).filter(|at| *at > now);
         let is_behind = self.connected.values().any(|connected| connected.behind_since.is_some());

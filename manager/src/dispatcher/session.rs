@@ -136,8 +136,8 @@ fn is_echo(old: &Item, new: &Item) -> bool {
     if !goes_on(&old.task) || !goes_on(&new.task) || old.policy != new.policy {
         return false;
     }
-    if (old.withdrawn, &old.registry_auth, &old.newest_registry_auth)
-        != (new.withdrawn, &new.registry_auth, &new.newest_registry_auth)
+    if (old.withdrawn, old.stop_delay, &old.registry_auth, &old.newest_registry_auth)
+        != (new.withdrawn, new.stop_delay, &new.registry_auth, &new.newest_registry_auth)
     {
         return false;
     }

@@ -7,6 +7,7 @@
 
 use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
 use swarmnet_model::rules::shared_writers::is_held;
+use swarmnet_model::rules::stop_delay::stop_time;
 use swarmnet_model::rules::up_to_date::{has_same_spec, is_up_to_date};
 use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{
@@ -90,8 +91,9 @@ impl<'a> ServicePass<'a> {
         let policy = service.spec.task.restart.clone().unwrap_or_default();
         let stopping = slot.tasks.iter().filter(|other| self.is_stopping(other));
         // A new leader's clock may be ahead of the clock by which the stop was ordered.
-        let stopped = stopping
-            .map(|other| self.stopped_by(other).max(self.leads_since.plus(other.grace_period())));
+        let stopped = stopping.map(|other| {
+            self.stopped_by(other).max(self.leads_since.plus(stop_time(self.tables, other)))
+        });
         let due = stopped.chain(self.delay_end(&policy, task)).max();
         match due {
             Some(due) if self.now < due => self.plan.wake_by(due),
@@ -108,7 +110,7 @@ impl<'a> ServicePass<'a> {
     /// Returns the latest time by which a stopping task should have stopped.
     pub(super) fn stopped_by(&self, task: &Task) -> Timestamp {
         self.timer_start(task.updated_at)
-            .plus(task.grace_period().saturating_add(OLD_TASK_STOP_MARGIN))
+            .plus(stop_time(self.tables, task).saturating_add(OLD_TASK_STOP_MARGIN))
     }
 }
 

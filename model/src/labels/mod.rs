@@ -19,6 +19,7 @@ pub mod schedule;
 mod table;
 #[cfg(test)]
 mod tests;
+pub mod traefik;
 pub mod value;
 
 pub use label::{BadLabel, Labels, with_prefix};

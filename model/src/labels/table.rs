@@ -76,6 +76,8 @@ labels! {
         ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     EGRESS_SOURCE: EgressSource = "swarmnet.egress.source", EgressSource::parse, list,
         ["192.0.2.25,2001:db8::/64", "node address from which tasks reach the outside", "concepts/networking.md#source-address-of-outgoing-connections"];
+    EJECT: bool = "swarmnet.eject", value::switch, keyword,
+        ["false", "whether a replica that fails new connections gets no further ones", "concepts/networking.md#failing-replicas"];
     FAILOVER_AFTER: Duration = "swarmnet.failover.after", value::failover_time, duration,
         ["2s", "time without heartbeats before a node's tasks are replaced", "concepts/operations.md#a-node-fails"];
     GPUS: GpuRequest = "swarmnet.gpus", GpuRequest::parse, list,
@@ -135,6 +137,8 @@ labels! {
         ["1g", "as `docker run --shm-size`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     STATUS_IGNORE: BTreeSet<FindingCode> = "swarmnet.status.ignore", value::finding_codes, |text| list(&keyword(text)),
         ["port-closed,unknown-name", "acknowledges these findings of `swarmnet status`", "reference/status.md#acknowledge-a-finding"];
+    STOP_DELAY: Duration = "swarmnet.stop.delay", value::stop_delay, duration,
+        ["30s", "time between a task's withdrawal and its stop signal", "concepts/services.md#stop-delay"];
     UPDATE_DEADLINE: Duration = "swarmnet.update.deadline", value::deadline, duration,
         ["2m", "time limit for a new task to start during an update", "concepts/services.md#failed-updates"];
     VIP_PREFER: Locality = "swarmnet.vip.prefer", |text| value::locality(text.trim()), value::respell_locality,
@@ -152,6 +156,7 @@ options! { ServiceOptions:
     bandwidth_send: Option<Rate> = BANDWIDTH_SEND,
     devices: Option<Devices> = DEVICES,
     egress_source: Option<EgressSource> = EGRESS_SOURCE,
+    eject: Option<bool> = EJECT,
     failover_after: Option<Duration> = FAILOVER_AFTER,
     gpus: Option<GpuRequest> = GPUS,
     allow: Option<Vec<Entry>> = ALLOW,
@@ -173,6 +178,7 @@ options! { ServiceOptions:
     timezone: Option<TimeZone> = TIMEZONE,
     security_options: Option<Vec<String>> = SECURITY_OPT,
     shm_size: Option<i64> = SHM_SIZE,
+    stop_delay: Option<Duration> = STOP_DELAY,
     ignored_codes: Option<BTreeSet<FindingCode>> = STATUS_IGNORE,
     update_deadline: Option<Duration> = UPDATE_DEADLINE,
     vip_prefer: Option<Locality> = VIP_PREFER,

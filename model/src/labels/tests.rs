@@ -137,6 +137,14 @@ fn a_deadline_is_a_duration_or_zero() {
     );
 }
 
+#[test]
+fn a_stop_delay_is_bounded() {
+    for (text, seconds) in [("0", Some(0)), ("0s", Some(0)), ("5m", Some(300)), ("6m", None)] {
+        let labels = service(&[(STOP_DELAY.name, text)]);
+        assert_eq!(labels.options().stop_delay, seconds.map(Duration::from_secs), "{text}");
+    }
+}
+
 /// The first byte chooses the label, the rest is its value.
 #[test]
 fn fuzz_labels() {

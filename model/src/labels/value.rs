@@ -27,6 +27,9 @@ pub(crate) const NONE: &str = "none";
 const IPV4_HOST_PREFIX_MIN: u8 = 8;
 const IPV6_HOST_PREFIX_MIN: u8 = 16;
 
+/// Longest delay of a stop signal. A volume command waits ten minutes for the end of a task.
+const STOP_DELAY_MAX: Duration = Duration::from_secs(300);
+
 /// Address of a service on one network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FixedAddress {
@@ -89,6 +92,11 @@ pub(super) fn failover_time(text: &str) -> Result<Duration, String> {
 pub(super) fn deadline(text: &str) -> Result<Duration, String> {
     let time = moment::duration(text).or((text == "0").then_some(Duration::ZERO));
     expect(time, text, "neither 0 nor a duration such as 90s or 2m")
+}
+
+pub(super) fn stop_delay(text: &str) -> Result<Duration, String> {
+    let time = deadline(text).ok().filter(|time| *time <= STOP_DELAY_MAX);
+    expect(time, text, "not a duration of up to 5m, such as 0s or 30s")
 }
 
 pub(super) fn ipv4_addresses(text: &str) -> Result<BTreeSet<Ipv4Addr>, String> {

@@ -13,6 +13,7 @@ pub mod port_versions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use imbl::OrdMap;
 pub use imbl::ordmap::DiffItem;
@@ -228,6 +229,9 @@ pub struct ServiceItem {
     /// Tasks that callers of the VIPs prefer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vip_prefer: Option<Locality>,
+    /// True if a task that fails new connections still gets its share of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_failing_tasks: bool,
 }
 
 /// Network for the tasks of a service, with the service's aliases on the network.
@@ -296,9 +300,12 @@ pub struct Backend {
 pub struct AssignedTask {
     /// Shared object: the managers keep a single copy for the tables and all views.
     pub task: Arc<Task>,
-    /// True once every node has withdrawn the backend, or the time limit has passed: the agent may
-    /// send the stop signal.
+    /// True once every node has withdrawn the backend, or the time limit has passed, and the stop
+    /// delay is over: the agent may send the stop signal.
     pub withdrawn: bool,
+    /// Longest stop delay of a task that must end. An agent without managers waits this much longer.
+    #[serde(default, skip_serializing_if = "Duration::is_zero")]
+    pub stop_delay: Duration,
     /// Registry credentials for the task's image; a node keeps credentials in memory only.
     #[serde(default)]
     pub registry_auth: Option<SecretText>,

@@ -1,4 +1,4 @@
-//! Pure: finds the common mistakes with Traefik. No other check knows its labels and options.
+//! Pure: finds the common mistakes with Traefik. No other check knows its options.
 //!
 //! Only arguments and variables are visible here. With a configuration file, a check that would have to guess the
 //! options stays silent.
@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::labels::API;
+use swarmnet_model::labels::traefik::{has_route, is_port_label, names};
 use swarmnet_model::task::container::ContainerSpec;
 use swarmnet_model::{FindingCode, Role, Service, ServiceSpec, Tables};
 
@@ -104,26 +105,6 @@ fn options(container: &ContainerSpec) -> BTreeMap<String, &str> {
         options.insert(name.to_ascii_lowercase(), value);
     }
     options
-}
-
-/// Returns the names of Traefik's labels in lower case, because Traefik ignores their case.
-fn names(labels: &Labels) -> impl Iterator<Item = String> {
-    labels.keys().map(|name| name.to_ascii_lowercase()).filter(|name| name.starts_with("traefik."))
-}
-
-fn is_port_label(name: &str) -> bool {
-    // Traefik 1 has `traefik.port`.
-    name.rsplit('.').next() == Some("port") || name.ends_with(".loadbalancer.server.url")
-}
-
-/// True if the labels ask Traefik to send requests to their service.
-pub(super) fn has_route(labels: &Labels) -> bool {
-    let is_disabled =
-        labels.get("traefik.enable").is_some_and(|value| value.eq_ignore_ascii_case("false"));
-    !is_disabled
-        && names(labels).any(|name| {
-            name.contains(".routers.") || name.contains(".frontend.") || is_port_label(&name)
-        })
 }
 
 fn misplaced_labels(spec: &ServiceSpec) -> Finding {
