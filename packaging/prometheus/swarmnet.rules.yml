@@ -34,6 +34,17 @@ groups:
         for: 2m
         annotations:
           summary: The network of {{ $labels.instance }} is out of sync (swarmnet debug verify).
+      # The threshold leaves a margin for chance at 1 %. The short window is shorter than `for`, so the loss must last.
+      - alert: SwarmPacketLoss
+        expr: >
+          rate(swarmnet_peer_probes_lost_total[5m])
+          / (rate(swarmnet_peer_probes_lost_total[5m]) + rate(swarmnet_peer_probes_answered_total[5m])) > 0.007
+          and increase(swarmnet_peer_probes_lost_total[5m]) >= 5
+          and increase(swarmnet_peer_probes_lost_total[2m]) > 0
+          unless on () swarmnet_findings{severity="acknowledged", code="path-broken"}
+        for: 3m
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the probes from {{ $labels.instance }} to {{ $labels.peer }} are lost. Run `swarmnet connectivity test` on a manager."
       - alert: SwarmServiceRefuses
         expr: >
           sum by (service) (rate(swarmnet_service_refused_total[2m])) > 0

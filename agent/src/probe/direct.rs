@@ -15,6 +15,7 @@ use swarmnet_ebpf::inject::Injector;
 use swarmnet_ebpf::map::{DirectPaths, Maps, Nodes, Peers};
 use swarmnet_ebpf::probe::now_ns;
 use swarmnet_model::diagnostics::routing::{Cause, Obstacle};
+use swarmnet_model::node::host_network::is_public;
 
 use super::segment::empty_ack;
 
@@ -56,7 +57,10 @@ impl Destination {
             abi::OBSTACLE_KERNEL_ENCAPSULATION => Obstacle::local(Cause::KernelEncapsulation),
             abi::OBSTACLE_BOND => Obstacle::local(Cause::Bond),
             abi::OBSTACLE_ENCRYPTED => Obstacle::local(Cause::Encrypted),
-            abi::OBSTACLE_PUBLIC_NODE => Obstacle::local(Cause::PublicNode),
+            abi::OBSTACLE_PUBLIC_NODE => Obstacle {
+                cause: Cause::PublicNode,
+                is_remote: is_public(self.entry.addr.addr().into()),
+            },
             abi::OBSTACLE_TUNNEL_OFFLOAD => Obstacle::local(Cause::TunnelOffload),
             _ => Obstacle::local(Cause::NotAllowed),
         })
@@ -196,6 +200,18 @@ mod tests {
         let maps = maps_with(Node { obstacle: abi::OBSTACLE_NAT, ..Node::default() });
         let expected = Obstacle::local(Cause::Nat);
         assert_eq!(obstacles(&maps, &[sample(&maps)]), [Some(expected)]);
+    }
+
+    #[test]
+    fn a_public_address_is_an_obstacle_of_the_node_that_has_it() {
+        let obstacle = |addr| {
+            let addr = Be32::new(addr);
+            let entry = Node { addr, obstacle: abi::OBSTACLE_PUBLIC_NODE, ..Node::default() };
+            Destination { index: 3, entry }.obstacle()
+        };
+        assert_eq!(obstacle(ADDR), Some(Obstacle::local(Cause::PublicNode)));
+        let public = Ipv4Addr::new(203, 0, 113, 1);
+        assert_eq!(obstacle(public), Some(Obstacle::remote(Cause::PublicNode)));
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! Connectivity test of this node: sends frames to every peer and reports the answers.
 //!
 //! Owns: the frames ([`frame`]), calls of managers to nodes that have lost them ([`call`]), the
-//! test of a path to a peer ([`path`]), the round over all peers. Does not own: when to test (the
-//! session), what the results mean (the managers). A frame is a VXLAN datagram to the peer's port,
-//! so it meets the same firewalls, routes and guards as frames of tasks; the peer's BPF program
-//! returns the frame through its tunnel device, and this node's program records the time (path `probe`).
+//! test of a path to a peer ([`path`]), the count of lost frames (`loss`), the round over all
+//! peers. Does not own: when to test (the session), what the results mean (the managers).
+//!
+//! A frame is a VXLAN datagram to the peer's port, so it meets the same firewalls, routes and guards
+//! as frames of tasks; the peer's BPF program returns the frame through its tunnel device, and this
+//! node's program records the time (path `probe`).
 //!
 //! With direct routing, [`routing`] then finds the way to each peer, by the probes of [`direct`].
 //!
@@ -13,10 +15,12 @@
 pub mod call;
 pub(crate) mod direct;
 pub mod frame;
+mod loss;
 pub(crate) mod path;
 pub(crate) mod reach;
 pub(crate) mod routing;
 pub(crate) mod segment;
+pub(crate) mod statistics;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -25,10 +29,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream;
-use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED};
-use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::inject::Injector;
-use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
+use swarmnet_ebpf::map::{Heard, MapError, Maps, Probes};
 use swarmnet_model::ProbeReport;
 use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
@@ -118,9 +120,12 @@ async fn report(inputs: &ProbeInputs, number: u64) -> Result<ProbeReport, String
     let carried_mtu = if encrypts_nodes(view) { mtu } else { default_mtu };
     let encrypted_mtu = mtu_of(true, encrypted_mtu(carried_mtu));
     forget_old(&maps).map_err(|error| error.to_string())?;
-    let others = || peers(view).filter(|peer| peer.node_id != received.node_id).cloned();
-    let in_ring = others().filter(|peer| peer.node_id > received.node_id).chain(others());
-    let bulk_peers: Vec<_> = in_ring.take(BULK_PEERS).map(|peer| peer.node_id).collect();
+    let mut others: Vec<_> =
+        peers(view).filter(|peer| peer.node_id != received.node_id).cloned().collect();
+    // Each node begins with its successor, so that all nodes do not send to the same one at once.
+    others.sort_by_key(|peer| peer.node_id < received.node_id);
+    let bulk_peers: Vec<_> =
+        others.iter().take(BULK_PEERS).map(|peer| peer.node_id.clone()).collect();
     let settings = |encrypted, port, mtu| path::TestSettings {
         bulk_peers: bulk_peers.clone(),
         maps: maps.clone(),
@@ -131,12 +136,29 @@ async fn report(inputs: &ProbeInputs, number: u64) -> Result<ProbeReport, String
         test: number,
     };
     let has_key = peer(view, &received.node_id).is_some_and(|own| own.tunnel_key.is_some());
-    let with_key = others().filter(|peer| has_key && peer.tunnel_key.is_some()).collect();
-    let in_clear_text = others().filter(|peer| !is_encrypted(&maps, peer)).collect();
-    let (paths, encrypted_paths) = tokio::join!(
-        test_all(settings(false, data_path_port(view), mtu), in_clear_text),
-        test_all(settings(true, INNER_PORT, encrypted_mtu), with_key),
+    let with_key: Vec<_> =
+        others.iter().filter(|peer| has_key && peer.tunnel_key.is_some()).cloned().collect();
+    let in_clear_text: Vec<_> =
+        others.iter().filter(|peer| !is_encrypted(&maps, peer)).cloned().collect();
+    let clear = settings(false, data_path_port(view), mtu);
+    let encrypted = settings(true, INNER_PORT, encrypted_mtu);
+    // A tunnel without traffic takes no share of the counted frames.
+    let mut in_use = with_key.clone();
+    if !networks(view).any(|network| network.encrypted) {
+        in_use.retain(|peer| is_encrypted(&maps, peer));
+    }
+    let mut counted = loss::open(&clear, &in_clear_text).await;
+    let clear_count = counted.len();
+    counted.extend(loss::open(&encrypted, &in_use).await);
+    let (mut paths, mut encrypted_paths, counting) = tokio::join!(
+        test_all(clear.clone(), in_clear_text),
+        test_all(encrypted.clone(), with_key),
+        loss::count(&mut counted),
     );
+    counting.map_err(|error| error.to_string())?;
+    for (index, path) in counted.iter().enumerate() {
+        path.add_to(if index < clear_count { &mut paths } else { &mut encrypted_paths });
+    }
     Ok(ProbeReport {
         test: number,
         mtu,
@@ -160,12 +182,10 @@ async fn test_all(settings: path::TestSettings, peers: Vec<Peer>) -> Vec<PathFou
 
 /// Tests a peer, and then checks whether the peer's own frames arrive here.
 async fn test(settings: Arc<path::TestSettings>, peer: Peer) -> PathFound {
-    let node = settings.maps.get::<Peers>(&Be32::new(node_alias(peer.addr)));
-    let Ok(Some(node)) = node.map(|found| found.map(|peer| peer.node)) else {
+    let Some(node) = settings.node_of(&peer) else {
         let refused = Some("this node does not know that peer yet".to_owned());
         return path::untested(peer.node_id.clone(), refused);
     };
-    let node = if settings.encrypted { node | NODE_ENCRYPTED } else { node };
     let mut found = match path::test(&settings, &peer, node).await {
         Ok(found) => found,
         Err(error) => path::untested(peer.node_id.clone(), Some(error.to_string())),

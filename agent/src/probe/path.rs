@@ -6,9 +6,9 @@ use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use swarmnet_ebpf::abi::{PROBE_REQUEST, PROBE_WHOLE, Probe};
+use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED, PROBE_REQUEST, PROBE_WHOLE, Probe};
 use swarmnet_ebpf::alias::node_alias;
-use swarmnet_ebpf::map::{MapError, Maps, Probes};
+use swarmnet_ebpf::map::{MapError, Maps, Peers, Probes};
 use swarmnet_ebpf::probe::{allow_fragments, now_ns};
 use swarmnet_model::NodeId;
 use swarmnet_model::diagnostics::connectivity::PathFound;
@@ -19,13 +19,13 @@ use tokio::time::{Instant, sleep};
 use super::frame::{SIZE_MIN, datagram};
 use crate::netlink::tunnel_namespace::TunnelNamespace;
 
-/// Number of small frames whose answers are counted.
+/// Number of small frames that show whether the peer answers.
 const SMALL: u32 = 10;
 /// Copies of a frame during the size search; a single answer is enough, so that packet loss does
 /// not look like a small MTU.
 const COPIES: u32 = 5;
 /// Time after which an answer counts as lost.
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Same limit during the size search, when the round trip time is known.
 const SEARCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// Frames of a bulk transfer, and those that are under way at a time.
@@ -38,6 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 static NONCES: AtomicU64 = AtomicU64::new(0);
 
 /// Settings shared by the tests of all peers.
+#[derive(Clone)]
 pub(super) struct TestSettings {
     pub(super) maps: Maps,
     pub(super) own: IpAddr,
@@ -49,6 +50,14 @@ pub(super) struct TestSettings {
     pub(super) bulk_peers: Vec<NodeId>,
     /// Number of the test.
     pub(super) test: u64,
+}
+
+impl TestSettings {
+    /// Returns the number of a peer and this tunnel in the maps.
+    pub(super) fn node_of(&self, peer: &Peer) -> Option<u32> {
+        let node = self.maps.get::<Peers>(&Be32::new(node_alias(peer.addr))).ok()??.node;
+        Some(if self.encrypted { node | NODE_ENCRYPTED } else { node })
+    }
 }
 
 /// Reason why a path could not be tested.
@@ -86,6 +95,7 @@ pub(super) fn untested(to: NodeId, refused: Option<String>) -> PathFound {
         refused,
         sent: 0,
         answered: 0,
+        gaps: 0,
         round_trip_us: None,
         heard: false,
         largest: 0,
@@ -156,15 +166,20 @@ pub(crate) fn address_in_tunnel(peer: &Peer, encrypted: bool) -> IpAddr {
     if encrypted { node_alias(peer.addr).into() } else { peer.addr }
 }
 
-struct PathProber<'a> {
-    maps: &'a Maps,
-    socket: UdpSocket,
-    node: u32,
-    test: u64,
+/// Socket for the frames to one peer.
+pub(super) struct PathProber<'a> {
+    pub(super) maps: &'a Maps,
+    pub(super) socket: UdpSocket,
+    pub(super) node: u32,
+    pub(super) test: u64,
 }
 
 impl<'a> PathProber<'a> {
-    async fn open(settings: &'a TestSettings, peer: &Peer, node: u32) -> Result<Self, PathError> {
+    pub(super) async fn open(
+        settings: &'a TestSettings,
+        peer: &Peer,
+        node: u32,
+    ) -> Result<Self, PathError> {
         // ICMP errors arrive at this socket.
         let socket = if settings.encrypted { bind_encrypted() } else { bind(settings.own).await }?;
         socket.connect((address_in_tunnel(peer, settings.encrypted), settings.port)).await?;
@@ -264,7 +279,7 @@ impl<'a> PathProber<'a> {
     }
 }
 
-fn nonce() -> u64 {
+pub(super) fn nonce() -> u64 {
     // Only the first call finds zero.
     let _ = NONCES.compare_exchange(0, now_ns(), Ordering::Relaxed, Ordering::Relaxed);
     NONCES.fetch_add(1, Ordering::Relaxed)

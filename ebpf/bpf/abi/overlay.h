@@ -139,6 +139,15 @@ struct node {
 };
 SWN_SIZE(node, 60);
 
+struct probe_stats { /* the probes of node_health.h to one node */
+	__u64 answered;
+	__u64 lost;           /* without those of an outage */
+	__u64 round_trips_ns; /* sum over the answered ones */
+	__u32 last_sent;      /* sequence numbers */
+	__u32 last_answered;
+};
+SWN_SIZE(probe_stats, 32);
+
 struct vni {
 	__u32 flags; /* enum vni_flag */
 	__u32 first; /* an attachment of the network on this node, where a broadcast begins its way round */

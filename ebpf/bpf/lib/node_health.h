@@ -5,6 +5,9 @@
  * A SYN or a datagram to another node causes a probe, which the programs of that node answer. The node is
  * silent if neither the answer nor another packet comes in time. This needs no daemon at either end, does
  * not depend on any task, and also finds a broken path between two nodes that both reach the managers.
+ *
+ * The same probes measure loss and round-trip time. Each carries a stamp, which the answer returns: a sequence
+ * number in the high half, and the low 32 bits of the time.
  */
 #ifndef SWN_NODE_HEALTH_H
 #define SWN_NODE_HEALTH_H
@@ -14,6 +17,9 @@
 /* Silence and probes after which UDP sessions move, too: as late as the managers would move them. */
 #define LOST_AFTER (2500 * NS_PER_MS)
 #define LOST_PROBES 3
+
+/* More unanswered probes in a row are an outage, and do not count as loss. */
+#define LOST_IN_A_ROW_MAX 4
 
 enum node_health { NODE_ANSWERS, NODE_SILENT, NODE_LOST };
 
@@ -89,6 +95,37 @@ static __always_inline void note_probe(__u32 node)
 	probes->count = probes->first_ns ? probes->count + 1 : 1;
 	if (!probes->first_ns)
 		probes->first_ns = probes->last_ns;
+}
+
+/* Returns the stamp for the next probe of a node. */
+static __always_inline __u64 next_stamp(__u32 node)
+{
+	struct probe_stats *stats = bpf_map_lookup_elem(&probe_stats, &node);
+
+	if (!stats)
+		return 0;
+	stats->last_sent += 1;
+	return (__u64)stats->last_sent << 32 | (__u32)bpf_ktime_get_ns();
+}
+
+/* Counts an answer, and the probes since the previous answer as lost. */
+static __always_inline void count_answer(__u32 node, __u64 stamp)
+{
+	struct probe_stats *stats = bpf_map_lookup_elem(&probe_stats, &node);
+	__u32 sequence = stamp >> 32;
+	__u32 missing;
+
+	if (!stats)
+		return;
+	missing = sequence - stats->last_answered - 1;
+	/* The answer is a duplicate, has been overtaken, or belongs to no probe. */
+	if (missing >= stats->last_sent - stats->last_answered)
+		return;
+	stats->last_answered = sequence;
+	stats->answered += 1;
+	stats->round_trips_ns += (__u32)(bpf_ktime_get_ns() - stamp);
+	if (missing <= LOST_IN_A_ROW_MAX)
+		stats->lost += missing;
 }
 
 /* Notes a packet from another node. Most packets only read, so all CPUs keep the cache line. */

@@ -21,7 +21,7 @@
 /* Bytes that contain the start of every L4 header. Without them, no NIC tries to complete a checksum. */
 #define HEADERS_MAX 128
 
-/* Probe of node_health.h, which has neither a nonce nor a test. */
+/* Probe of node_health.h, which has no nonce, and a stamp in place of the test. */
 static const __u8 health_probe[L3 + PROBE_LEN] = {
 	0x02, 0x73, 0x77, 0x6e, 0x00, 0x01, 0x02, 0x73, 0x77, 0x6e, 0x00, 0x01,
 	SWN_ETH_PROBE >> 8, SWN_ETH_PROBE & 0xff, PROBE_WHOLE,
@@ -37,7 +37,11 @@ static __always_inline int shorten_to_probe(struct __sk_buff *skb, __u32 len)
 /* Turns an injected IP packet into a probe of a node. */
 static __always_inline int send_probe(struct __sk_buff *skb, __u32 node)
 {
+	__u64 stamp = next_stamp(node);
+
 	if (shorten_to_probe(skb, PROBE_LEN) || bpf_skb_store_bytes(skb, 0, health_probe, sizeof(health_probe), 0))
+		DROP(DROP_PROBE);
+	if (bpf_skb_store_bytes(skb, L3 + __builtin_offsetof(struct probe_header, test), &stamp, sizeof(stamp), 0))
 		DROP(DROP_PROBE);
 	note_probe(node);
 	return to_vxlan(skb, node, VNI_PROBE);
@@ -66,6 +70,8 @@ static __noinline int probe_answered(struct __sk_buff *skb, const struct probe_h
 	struct probe *p = bpf_map_lookup_elem(&probes, &nonce);
 
 	end_silence(from);
+	if (!nonce)
+		count_answer(from, h->test);
 	if (nonce && (!p || p->node != from))
 		DROP(DROP_PROBE);
 	if (p && !p->answered_ns)

@@ -141,6 +141,19 @@ abi_structs! {
         /// `ENCRYPTION_*`: whether the clear tunnel to this node runs through WireGuard.
         encryption: u16,
     }
+    /// Value of map `probe_stats`: the probes that the programs have sent to one node.
+    ProbeStats = "probe_stats" {
+        /// Probes that the node has answered.
+        answered: u64,
+        /// Probes without an answer, except for those of an outage.
+        lost: u64,
+        /// Sum of the round-trip times of the answered probes.
+        round_trips_ns: u64,
+        /// Sequence number of the last probe.
+        last_sent: u32,
+        /// Sequence number of the last answered probe.
+        last_answered: u32,
+    }
     /// Value of map `vnis`; the key is the VNI.
     VniValue = "vni" {
         /// `VNI_*` flags.

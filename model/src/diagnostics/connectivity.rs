@@ -10,6 +10,9 @@ use crate::diagnostics::health::Finding;
 use crate::diagnostics::routing::{PathRouting, RoutingFound};
 use crate::id::NodeId;
 
+/// Number of [`PathFound::gaps`] that shows lasting loss. A node stops counting there.
+pub const LOSSY_GAPS: u32 = 10;
+
 /// Command to a node to send test frames to all peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeCommand {
@@ -60,6 +63,9 @@ pub struct PathFound {
     /// Small frames that were sent.
     pub sent: u32,
     pub answered: u32,
+    /// Runs of lost frames among them.
+    #[serde(default)]
+    pub gaps: u32,
     pub round_trip_us: Option<u64>,
     /// True if frames of the other node have arrived.
     pub heard: bool,

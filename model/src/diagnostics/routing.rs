@@ -58,6 +58,7 @@ impl Cause {
         matches!(
             self,
             Self::TunnelOffload
+                | Self::PublicNode
                 | Self::Ipv6
                 | Self::Nat
                 | Self::Ipsec
@@ -72,7 +73,7 @@ impl Cause {
         match self {
             Self::Off => "direct routing is off".to_owned(),
             Self::TunnelOffload => format!("{node} has tunnel offload, so VXLAN is fast there"),
-            Self::PublicNode => format!("{node} or {other} has a public data path address"),
+            Self::PublicNode => format!("{node} has a public data path address"),
             Self::PublicAddress => "the client or the task has a public address".to_owned(),
             Self::Ipv6 => format!("{node} reaches the other nodes by IPv6"),
             Self::Nat => format!("no interface of {node} has its data path address, as behind NAT"),

@@ -2,6 +2,7 @@
 //! between two nodes carries full frames, and if not, where frames get lost and how to mend the
 //! path.
 
+mod loss;
 mod routing;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use swarmnet_model::network::encryption::{ENCRYPTION_PORT, EncryptionScope};
 use swarmnet_model::network::tunnel_overhead;
 use swarmnet_model::{Node, NodeId, NodeState};
 
+use self::loss::Loss;
 use self::routing::routing;
 
 /// Returns the test result for every node, and for every tested path from a node with a report to a node that is up.
@@ -34,11 +36,12 @@ pub(crate) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, ProbeReport
             let clear = NodePair { from, to, port, encrypted: false };
             let is_encrypted = sends_encrypted(scope, &clear, report);
             let mut tested = if is_encrypted {
-                encrypted_path(scope, &clear, report)
+                encrypted_path(scope, &clear, report, found)
             } else {
                 path(&clear, report, found)
             };
-            tested.problem = tested.problem.or_else(|| encrypted_problem(scope, &clear, report));
+            tested.problem =
+                tested.problem.or_else(|| encrypted_problem(scope, &clear, report, found));
             tested.routing = Some(routing(scope.tables, found, from, to, is_encrypted));
             paths.push(tested);
         }
@@ -91,11 +94,16 @@ fn sends_encrypted(scope: &TestScope<'_>, clear: &NodePair<'_>, report: &ProbeRe
         && report.paths.iter().all(|path| path.to != clear.to.id)
 }
 
-fn encrypted_path(scope: &TestScope<'_>, clear: &NodePair<'_>, report: &ProbeReport) -> PathTested {
+fn encrypted_path(
+    scope: &TestScope<'_>,
+    clear: &NodePair<'_>,
+    report: &ProbeReport,
+    all: &BTreeMap<NodeId, ProbeReport>,
+) -> PathTested {
     let key_of = |node: &NodeTested| scope.tables.nodes.get(&node.id)?.tunnel_key();
     let port = key_of(clear.to).map_or(ENCRYPTION_PORT, |key| key.port);
     let way = NodePair { port, encrypted: true, ..*clear };
-    let mut tested = path(&way, report, &BTreeMap::new());
+    let mut tested = path(&way, report, all);
     if let Some(node) = [way.from, way.to].into_iter().find(|node| key_of(node).is_none()) {
         let what = format!("no traffic passes, because {} cannot encrypt", node.hostname);
         tested.problem =
@@ -109,10 +117,11 @@ fn encrypted_problem(
     scope: &TestScope<'_>,
     clear: &NodePair<'_>,
     report: &ProbeReport,
+    all: &BTreeMap<NodeId, ProbeReport>,
 ) -> Option<Problem> {
     let is_tested = report.encrypted_paths.iter().any(|path| path.to == clear.to.id);
     let is_used = is_tested && scope.tables.encryption_scope() != EncryptionScope::Nothing;
-    is_used.then(|| encrypted_path(scope, clear, report).problem)?
+    is_used.then(|| encrypted_path(scope, clear, report, all).problem)?
 }
 
 fn path(
@@ -169,6 +178,10 @@ impl NodePair<'_> {
         if found.answered == 0 {
             return Some(self.silence(found, all));
         }
+        // Loss comes first, because it can make each of the other checks fail.
+        if let Some(loss) = Loss::between(all, &self.from.id, &self.to.id, self.encrypted) {
+            return Some(self.lossy(&loss));
+        }
         if found.largest < mtu {
             return Some(self.too_narrow(found, mtu));
         }
@@ -184,7 +197,7 @@ impl NodePair<'_> {
                 "look for a rate limit on UDP, and for drops in: ethtool -S INTERFACE".to_owned(),
             ));
         }
-        (found.answered < found.sent).then(|| self.lossy(found))
+        None
     }
 
     /// Explains a path without answers: frames are lost either on the way there or on the way back.
@@ -249,10 +262,16 @@ impl NodePair<'_> {
         self.at(what, fix)
     }
 
-    fn lossy(&self, found: &PathFound) -> Problem {
-        let lost = found.sent.saturating_sub(found.answered);
-        let what = format!("{lost} of {} frames were lost there or on the way back", found.sent);
-        self.at(what, "look for a bad link, an overloaded host or a rate limit".to_owned())
+    /// Returns the same problem for both directions, because each frame has taken both.
+    fn lossy(&self, loss: &Loss) -> Problem {
+        let mut ends = [self.from.hostname.as_str(), self.to.hostname.as_str()];
+        ends.sort_unstable();
+        let tunnel = if self.encrypted { ", encrypted" } else { "" };
+        Problem {
+            hop: format!("{}{tunnel}", ends.join(" ↔ ")),
+            what: loss.to_string(),
+            fix: "look for a bad link, an overloaded host or a rate limit".to_owned(),
+        }
     }
 }
 
@@ -273,6 +292,7 @@ mod tests {
             refused: None,
             sent: 10,
             answered: 10,
+            gaps: 0,
             round_trip_us: Some(90),
             heard: true,
             largest: MTU,
@@ -404,9 +424,26 @@ mod tests {
     }
 
     #[test]
-    fn lost_frames_are_counted() {
-        let result = result(PathFound { answered: 7, ..good("b") }, good("a"));
-        assert!(problems(&result)[0].contains("3 of 10 frames"));
+    fn lasting_loss_is_one_problem_of_the_pair_and_not_of_its_mtu() {
+        let lossy = |to| PathFound { sent: 330, answered: 320, gaps: 10, ..good(to) };
+        let both = result(PathFound { largest: 900, ..lossy("b") }, lossy("a"));
+        let text = "a ↔ b: packet loss of 3.0 %, there or on the way back (20 of 660 frames)";
+        assert_eq!(problems(&both), [text; 2]);
+        let one = result(good("b"), lossy("a"));
+        assert_eq!(problems(&one), [text.replace("20 of 660", "10 of 330").as_str(); 2]);
+    }
+
+    #[test]
+    fn stray_losses_and_a_short_outage_are_no_problem() {
+        let stray = PathFound { sent: 1_400, answered: 1_397, gaps: 3, ..good("b") };
+        let outage = PathFound { sent: 1_400, answered: 1_360, gaps: 1, ..good("a") };
+        assert!(result(stray, outage).is_good());
+    }
+
+    #[test]
+    fn ten_frames_show_only_heavy_loss() {
+        let is_good = |answered| result(PathFound { answered, ..good("b") }, good("a")).is_good();
+        assert_eq!([9, 8, 7].map(is_good), [true, true, false]);
     }
 
     #[test]

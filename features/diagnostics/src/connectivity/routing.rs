@@ -9,6 +9,8 @@ use swarmnet_model::diagnostics::routing::{
 use swarmnet_model::labels::network_modes::DirectRoutingMode;
 use swarmnet_model::{NodeId, Tables};
 
+use super::loss::Loss;
+
 /// Returns the way from one node to another. `is_encrypted`: all traffic of this path is encrypted.
 pub(super) fn routing(
     tables: &Tables,
@@ -34,13 +36,22 @@ pub(super) fn routing(
     let way_back = if is_refused { found_between(found, to, from) } else { None };
     let refusal = way_back.and_then(|back| back.obstacle).filter(|obstacle| !obstacle.is_remote);
     let obstacle = refusal.map(|refusal| Obstacle::remote(refusal.cause)).or(path.obstacle);
+    // On a lossy path, a lost probe says nothing about filters or the MTU.
+    let is_lossy = Loss::between(found, &from.id, &to.id, false).is_some();
+    let is_due_to_loss = |obstacle: Option<Obstacle>| {
+        let cause = obstacle.map(|obstacle| obstacle.cause);
+        is_lossy && matches!(cause, Some(Cause::FramesLost | Cause::FramesFiltered))
+    };
+    let obstacle =
+        if is_due_to_loss(obstacle) { Some(Obstacle::local(Cause::Untested)) } else { obstacle };
     let exception = |exception: &ExceptionFound| Exception {
         traffic: exception.traffic.clone(),
         routing: explained(exception.obstacle),
     };
+    let exceptions = path.exceptions.iter().filter(|exception| !is_due_to_loss(exception.obstacle));
     PathRouting {
         routing: explained(obstacle),
-        exceptions: path.exceptions.iter().map(exception).collect(),
+        exceptions: exceptions.map(exception).collect(),
         unlisted: path.unlisted,
     }
 }
@@ -61,6 +72,7 @@ mod tests {
     use swarmnet_manager::judge::TestScope;
     use swarmnet_manager::world::World;
     use swarmnet_model::Connectivity;
+    use swarmnet_model::diagnostics::connectivity::PathFound;
     use swarmnet_model::labels::DIRECT_ROUTING;
 
     use super::*;
@@ -111,6 +123,25 @@ mod tests {
         let ipsec = report("a", Some(Obstacle::local(Cause::Ipsec)));
         let result = result("node a\nnode b", "auto", refused, ipsec);
         assert_eq!(reasons(result), ["b has IPsec policies"; 2]);
+    }
+
+    #[test]
+    fn loss_is_not_blamed_on_a_filter() {
+        let mut of_a = report("b", Some(Obstacle::local(Cause::FramesFiltered)));
+        of_a.paths.push(PathFound {
+            to: NodeId::from_text("b"),
+            refused: None,
+            sent: 330,
+            answered: 320,
+            gaps: 10,
+            round_trip_us: None,
+            heard: true,
+            largest: 0,
+            whole: true,
+            bulk_loss_percent: None,
+        });
+        let result = result("node a\nnode b", "true", of_a, report("a", None));
+        assert_eq!(reasons(result), ["a could not test the direct path to b", "direct"]);
     }
 
     #[test]
