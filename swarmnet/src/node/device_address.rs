@@ -113,13 +113,16 @@ impl DeviceAddress {
     }
 
     /// Returns the addresses among which a user can choose, with their devices, the likeliest first.
-    pub(crate) fn candidates<'a>(&self, interfaces: &'a [Interface]) -> Vec<(&'a str, Ipv4Addr)> {
+    pub(crate) fn candidates<'a>(
+        &self,
+        interfaces: &'a [Interface],
+    ) -> Vec<(&'a str, Ipv4Network)> {
         let mut all = Vec::from_iter(host_addresses(interfaces));
         all.sort_by_key(|(_, network)| {
             let addr = network.ip();
             (!network.contains(self.addr), is_public(addr.into()), self.beside.contains(&addr))
         });
-        all.into_iter().map(|(device, network)| (device, network.ip())).collect()
+        all
     }
 }
 

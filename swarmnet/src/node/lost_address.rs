@@ -40,11 +40,17 @@ fn finding(name: &str, place: &DeviceAddress, interfaces: &[Interface], host: &s
     let mut remedy = "restore the address".to_owned();
     let candidates = place.candidates(interfaces);
     if let Some((_, likeliest)) = candidates.first() {
-        let names = candidates.iter().map(|(device, addr)| format!("{addr} on {device}"));
+        let names =
+            candidates.iter().map(|(device, network)| format!("{} on {device}", network.ip()));
         what += &format!("; the host has {}", Vec::from_iter(names).join(", "));
+        // The other nodes may have no route to another subnet.
+        let (advice, new) = if likeliest.contains(old) {
+            ("another one on that node, for example", likeliest.ip().to_string())
+        } else {
+            ("one that the other nodes can reach, and run on that node", "NEW".to_owned())
+        };
         remedy += &format!(
-            ", or choose another one on that node, for example: \
-             swarmnet daemon --replace-addr {old} {likeliest} && systemctl restart swarmnet"
+            ", or choose {advice}: swarmnet daemon --replace-addr {old} {new} && systemctl restart swarmnet"
         );
     }
     let effect = "the other nodes cannot reach it there";
@@ -115,6 +121,14 @@ mod tests {
         choose(&mut file, OLD, NEW, &after).unwrap();
         assert_eq!((file.own_addr(), file.data_path), (Some(NEW.into()), Some(NEW.into())));
         assert!(judge(&file, &after, "master").is_empty());
+    }
+
+    #[test]
+    fn an_address_in_another_subnet_is_no_example() {
+        let findings = judge(&file_with(OLD), &host("eth1=10.77.0.1/24"), "master");
+        let remedy = &findings[0].remedy;
+        assert!(remedy.contains("the other nodes can reach"), "{remedy}");
+        assert!(remedy.contains("--replace-addr 10.20.20.100 NEW "), "{remedy}");
     }
 
     #[test]
