@@ -16,13 +16,21 @@ pub(super) fn findings(mut own: Vec<Finding>, reason: &NoAnswer<'_>) -> Vec<Find
         )),
         NoAnswer::NoLeader(seen) => {
             let mut missing = without_leader(seen);
+            // A lost address is the likely cause, so it comes first, and no new cluster is advised.
+            let is_cause = |finding: &Finding| finding.code == FindingCode::AddressGone;
+            own.sort_by_key(|finding| !is_cause(finding));
+            let causes = own.partition_point(is_cause);
+            if causes > 0 && missing.code == FindingCode::NoLeader {
+                missing.remedy =
+                    "restore or replace the lost address first, then check again".to_owned();
+            }
             if let Some(full) = &seen.full_disk {
                 missing.remedy = format!(
                     "{full}, and a manager cannot lead without disk space: docker system prune. If that is not enough: {}",
                     missing.remedy
                 );
             }
-            own.insert(0, missing);
+            own.insert(causes, missing);
         }
     }
     own
@@ -58,6 +66,24 @@ fn without_leader(seen: &MissingLeader<'_>) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_lost_address_comes_before_the_missing_leader() {
+        let seen = MissingLeader {
+            hostname: "master",
+            silent_managers: &[],
+            problem: None,
+            has_expired_certificate: false,
+            full_disk: None,
+        };
+        let fault = |code| Finding::fault(code, "master", "", "", "");
+        let own = vec![fault(FindingCode::EngineDown), fault(FindingCode::AddressGone)];
+        let all = findings(own, &NoAnswer::NoLeader(seen));
+        let codes: Vec<_> = all.iter().map(|finding| finding.code).collect();
+        let expected = [FindingCode::AddressGone, FindingCode::NoLeader, FindingCode::EngineDown];
+        assert_eq!(codes, expected);
+        assert!(all[1].remedy.starts_with("restore or replace"), "{}", all[1].remedy);
+    }
 
     #[test]
     fn the_silent_managers_are_named() {
