@@ -1,15 +1,17 @@
 //! `swarmnet settings`: reads and writes the settings of the swarm for which the docker CLI has no option.
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use swarmnet_docker_client::objects::Swarm;
-use swarmnet_model::labels;
+use swarmnet_model::{CallError, labels};
 
 use super::api::{ask, ask_json};
 use crate::cli::output::{print_rows, stdout};
 use crate::cli::{DaemonSocket, ListQuery, NamedSetting, SettingsAction, SettingsArgs};
 
+/// Most attempts to write a setting. An attempt is repeated only if another change has succeeded meanwhile.
+const ATTEMPTS_MAX: usize = 10;
 const LOG_DRIVER: &str = "log-driver";
 /// Settings with their defaults. All but the log driver are labels of the swarm.
 const SETTINGS: [(&str, &str); 10] = [
@@ -62,7 +64,18 @@ fn value<'s>(swarm: &'s Swarm, key: &str) -> Option<&'s str> {
 
 fn change(setting: &NamedSetting, wanted: Option<&str>) -> anyhow::Result<()> {
     let key = find(&setting.name)?;
-    let mut swarm = swarm(&setting.daemon)?;
+    let conflict = CallError::out_of_sequence().message;
+    for _ in 0..ATTEMPTS_MAX {
+        match change_once(&setting.daemon, key, wanted) {
+            Err(error) if error.to_string().ends_with(&conflict) => {}
+            result => return result,
+        }
+    }
+    bail!("{} is unchanged, because other commands keep changing the swarm: try again", short(key))
+}
+
+fn change_once(daemon: &DaemonSocket, key: &str, wanted: Option<&str>) -> anyhow::Result<()> {
+    let mut swarm = swarm(daemon)?;
     if value(&swarm, key) == wanted {
         return Ok(());
     }
@@ -77,7 +90,7 @@ fn change(setting: &NamedSetting, wanted: Option<&str>) -> anyhow::Result<()> {
         };
         swarm.spec.set_labels(&labels);
     }
-    ask_json::<IgnoredAny>(&setting.daemon.socket, &request, &swarm.spec).map(drop)
+    ask_json::<IgnoredAny>(&daemon.socket, &request, &swarm.spec).map(drop)
 }
 
 #[derive(Serialize)]
