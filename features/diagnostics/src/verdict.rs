@@ -45,6 +45,16 @@ pub fn of_services(health: &Health, names: &str) -> anyhow::Result<Option<String
     Ok(is_checked.then(|| format!("no faults found in {names}{warnings}")))
 }
 
+/// Returns what `--wait` is waiting for. `blocks` selects the findings that prolong the wait.
+pub fn obstacles(health: &Health, blocks: fn(&Finding) -> bool) -> Vec<String> {
+    // Without the leader's answer, a warning may be the only explanation.
+    let findings =
+        health.findings.iter().filter(|finding| health.nodes.is_empty() || blocks(finding));
+    let findings = findings.map(|finding| format!("{}: {}", finding.host, finding.what));
+    let operations = health.in_progress.iter().map(|operation| operation.what.clone());
+    findings.chain(operations).collect()
+}
+
 /// True if the tasks run, and only the missing data of volumes keeps a rollout from succeeding.
 pub fn lacks_only_data(health: &Health) -> bool {
     let mut blocking = health.findings.iter().filter(|finding| finding.blocks_rollout()).peekable();
@@ -64,7 +74,7 @@ pub fn without_daemon(error: &str) -> Health {
 
 #[cfg(test)]
 mod tests {
-    use swarmnet_model::diagnostics::health::InProgress;
+    use swarmnet_model::diagnostics::health::{InProgress, NodeFacts};
 
     use super::*;
 
@@ -76,6 +86,23 @@ mod tests {
             |in_progress| of_swarm(&Health { in_progress, ..Health::default() }, false);
         assert_eq!(at_deadline(vec![job.clone()]).unwrap(), None);
         at_deadline(vec![start, job]).unwrap_err();
+    }
+
+    #[test]
+    fn a_warning_is_an_obstacle_only_without_the_leader() {
+        let mut health = Health {
+            findings: vec![
+                Finding::fault(FindingCode::DiskFull, "node01", "full", "", ""),
+                Finding::warning(FindingCode::DiskLow, "node02", "low", "", ""),
+            ],
+            in_progress: vec![InProgress::new("web is starting".to_owned())],
+            nodes: vec![NodeFacts::default()],
+            ..Health::default()
+        };
+        let expected = ["node01: full", "web is starting"];
+        assert_eq!(obstacles(&health, Finding::blocks_rollout), expected);
+        health.nodes.clear();
+        assert_eq!(obstacles(&health, Finding::blocks_rollout)[1], "node02: low");
     }
 
     #[test]

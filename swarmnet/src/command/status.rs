@@ -1,6 +1,6 @@
 //! `swarmnet status`: asks this node's daemon for the health of the swarm.
 
-use std::io::{Write, stdout};
+use std::io::{Write, stderr, stdout};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,7 @@ use swarmnet_diagnostics::verdict;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::Health;
 use swarmnet_model::diagnostics::failed_update::FailedUpdate;
+use swarmnet_model::diagnostics::health::{Finding, Severity};
 use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::short_list;
 
@@ -21,6 +22,8 @@ use crate::cli::{ListFormat, StatusArgs};
 
 /// Pause between two requests with `--wait`.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Shortest time between two reports of what `--wait` is waiting for, and before the first one.
+const REPORT_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) fn run(args: &StatusArgs) -> anyhow::Result<()> {
     let timeout = args.wait.map(Duration::from_secs);
@@ -58,8 +61,33 @@ struct Outcome {
     verdict: anyhow::Result<Option<String>>,
 }
 
+/// Says what a wait is waiting for. It writes to standard error, because scripts read the result.
+struct Progress {
+    reported: Vec<String>,
+    reported_at: Instant,
+}
+
+impl Progress {
+    fn new() -> Self {
+        Self { reported: Vec::new(), reported_at: Instant::now() }
+    }
+
+    /// Prints the obstacles that the last report did not have.
+    fn report(&mut self, obstacles: Vec<String>) {
+        if self.reported_at.elapsed() < REPORT_INTERVAL {
+            return;
+        }
+        for obstacle in obstacles.iter().filter(|obstacle| !self.reported.contains(obstacle)) {
+            // A closed terminal must not end the wait.
+            let _written = writeln!(stderr(), "waiting: {}", plain(obstacle));
+        }
+        *self = Self { reported: obstacles, reported_at: Instant::now() };
+    }
+}
+
 fn wait_for_swarm(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Outcome> {
     let began = Instant::now();
+    let mut progress = Progress::new();
     loop {
         let seconds_rounded_up = began.elapsed().as_secs() + 1;
         let health = health(args, &format!("waited={seconds_rounded_up}"));
@@ -70,6 +98,10 @@ fn wait_for_swarm(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Outcom
             let health = health?;
             return Ok(Outcome { verdict: verdict::of_swarm(&health, false), health });
         }
+        progress.report(match &health {
+            Ok(health) => verdict::obstacles(health, |finding| finding.severity == Severity::Fault),
+            Err(error) => vec![format!("{error:#}")],
+        });
         sleep(PAUSE);
     }
 }
@@ -94,6 +126,7 @@ fn wait_for_services(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Out
     let parameters = name_parameters(args);
     let names = short_list(&args.names);
     let mut rollout = Rollout::new(STABLE_TIME);
+    let mut progress = Progress::new();
     let began = Instant::now();
     loop {
         let health = health(args, &parameters)?;
@@ -111,7 +144,17 @@ fn wait_for_services(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Out
                 "the newest version of {names} is not running after {}",
                 duration_text(timeout)
             )),
-            RolloutState::InProgress | RolloutState::Failing | RolloutState::Settling => {
+            RolloutState::InProgress | RolloutState::Failing => {
+                let mut obstacles = verdict::obstacles(&health, Finding::blocks_rollout);
+                let omitted = health.omitted_services.iter();
+                obstacles.extend(omitted.map(|name| format!("service {name} is not running")));
+                progress.report(obstacles);
+                sleep(PAUSE);
+                continue;
+            }
+            RolloutState::Settling => {
+                progress
+                    .report(vec![format!("the tasks of {names} must keep running for a while")]);
                 sleep(PAUSE);
                 continue;
             }
