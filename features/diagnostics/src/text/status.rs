@@ -2,9 +2,9 @@
 
 use std::fmt::{self, Display};
 
-use swarmnet_model::Health;
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::health::{Finding, NodeFacts, OWN_HOST, Severity};
+use swarmnet_model::{Availability, Health};
 
 use super::untrusted::plain;
 use super::{floating, table, tasks};
@@ -67,10 +67,14 @@ fn floating_row(address: &FloatingAddress) -> Vec<String> {
 
 fn row(node: &NodeFacts) -> Vec<String> {
     let or_dash = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
+    let state = match node.availability {
+        None | Some(Availability::Active) => node.state.clone(),
+        Some(availability) => format!("{} ({})", node.state, availability.as_str()),
+    };
     vec![
         plain(&node.hostname),
         node.role.clone(),
-        node.state.clone(),
+        state,
         node.running.to_string(),
         plain(&or_dash(&node.engine)),
         plain(&or_dash(&node.swarmnet)),
@@ -89,6 +93,7 @@ mod tests {
             hostname: "server1".into(),
             role: "leader".into(),
             state: "ready".into(),
+            availability: Some(Availability::Active),
             engine: String::new(),
             swarmnet: "0.1.0".into(),
             running: 2,
@@ -96,6 +101,17 @@ mod tests {
         let health = Health { findings, nodes: vec![node], ..Health::default() };
         let success = verdict::of_swarm(&health, true).unwrap_or_default();
         HealthText { health: &health, success: success.as_deref() }.to_string()
+    }
+
+    #[test]
+    fn a_node_that_takes_no_tasks_does_not_look_ready() {
+        let state = |availability| {
+            let node = NodeFacts { state: "ready".into(), availability, ..NodeFacts::default() };
+            row(&node).remove(2)
+        };
+        assert_eq!(state(Some(Availability::Drain)), "ready (drain)");
+        assert_eq!(state(Some(Availability::Pause)), "ready (pause)");
+        assert_eq!(state(None), "ready");
     }
 
     #[test]
