@@ -272,6 +272,15 @@ pub fn listener(body: &[u8], protocol: u8) -> Option<Listener> {
     Some(Listener { protocol, address, port, inode, device, is_dual_stack })
 }
 
+/// Reads the local address of a listener, without an alias. A socket for both IP versions has 0.0.0.0.
+pub fn listening_address(body: &[u8]) -> Option<SocketAddr> {
+    let mut local = tcp_connection(body)?.local;
+    if local.ip() == Ipv6Addr::UNSPECIFIED && takes_ipv4(body) {
+        local.set_ip(Ipv4Addr::UNSPECIFIED.into());
+    }
+    Some(local)
+}
+
 /// Reads the local port of a socket of either family.
 pub fn local_port(body: &[u8]) -> Option<u16> {
     array(body, ID_IN_ANSWER).map(u16::from_be_bytes)
@@ -366,6 +375,15 @@ mod tests {
         let own = Ipv4Addr::new(10, 0, 0, 1);
         assert_eq!(read(own.to_ipv6_mapped(), None), Some(Listener { address: own, ..all }));
         assert_eq!(read(Ipv6Addr::LOCALHOST, None), by_alias(Ipv6Addr::LOCALHOST));
+    }
+
+    #[test]
+    fn the_address_of_a_listener_is_never_an_alias() {
+        let read = |address, v6only| listening_address(&bound(address, Some(v6only))).unwrap();
+        assert_eq!(read(Ipv6Addr::UNSPECIFIED, 1).to_string(), "[::]:22");
+        assert_eq!(read(Ipv6Addr::UNSPECIFIED, 0).to_string(), "0.0.0.0:22");
+        assert_eq!(read(Ipv6Addr::LOCALHOST, 0).to_string(), "[::1]:22");
+        assert_eq!(read(Ipv4Addr::LOCALHOST.to_ipv6_mapped(), 0).to_string(), "127.0.0.1:22");
     }
 
     #[test]
