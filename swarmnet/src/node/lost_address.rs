@@ -59,12 +59,17 @@ fn finding(name: &str, place: &DeviceAddress, interfaces: &[Interface], host: &s
 
 /// Replaces an address in the node's file. The daemon may run; it uses the address after a restart.
 ///
+/// Returns false if the node already has `new` and not `old`, as after an earlier call.
+///
 /// # Errors
 /// The node does not have `old`, the host does not have `new`, or the file cannot be used.
-pub(crate) fn replace(state_dir: &Path, old: Ipv4Addr, new: Ipv4Addr) -> anyhow::Result<()> {
+pub(crate) fn replace(state_dir: &Path, old: Ipv4Addr, new: Ipv4Addr) -> anyhow::Result<bool> {
     let mut file = NodeFile::load(state_dir)?.context("this node is not part of a swarm")?;
-    choose(&mut file, old, new, &interfaces::list()?)?;
-    Ok(file.save(state_dir)?)
+    let is_replaced = choose(&mut file, old, new, &interfaces::list()?)?;
+    if is_replaced {
+        file.save(state_dir)?;
+    }
+    Ok(is_replaced)
 }
 
 fn choose(
@@ -72,9 +77,14 @@ fn choose(
     old: Ipv4Addr,
     new: Ipv4Addr,
     interfaces: &[Interface],
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
+    let uses_old = file.places().any(|place| place.addr == old);
+    let uses_new = file.places().any(|place| place.addr == new && !place.is_gone(interfaces));
+    if uses_new && !uses_old {
+        return Ok(false);
+    }
     ensure!(
-        file.places().any(|place| place.addr == old),
+        uses_old,
         "this node has not used {old} on any interface: `swarmnet status` names a lost address"
     );
     ensure!(
@@ -86,7 +96,7 @@ fn choose(
         file.advertise.get_or_insert((old, file.listen.port()).into());
     }
     file.replace(old, new, interfaces);
-    Ok(())
+    Ok(true)
 }
 
 #[cfg(test)]
@@ -118,7 +128,8 @@ mod tests {
              the host has 10.20.20.101 on br9, 10.77.0.1 on eth1"
         );
         assert!(findings[0].remedy.contains("--replace-addr 10.20.20.100 10.20.20.101 "));
-        choose(&mut file, OLD, NEW, &after).unwrap();
+        assert!(choose(&mut file, OLD, NEW, &after).unwrap());
+        assert!(!choose(&mut file, OLD, NEW, &after).unwrap(), "a repetition changes nothing");
         assert_eq!((file.own_addr(), file.data_path), (Some(NEW.into()), Some(NEW.into())));
         assert!(judge(&file, &after, "master").is_empty());
     }
