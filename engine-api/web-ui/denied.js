@@ -1,7 +1,7 @@
 // Calls that network policy has denied in the last minutes, or would deny without the mode audit.
 
 import { find, keyedList, make, setPhrase } from './dom.js';
-import { plural } from './format.js';
+import { moment, plural } from './format.js';
 
 const keyOf = ({ caller, callee, port, protocol, verdict }) => [caller, callee, port, protocol, verdict].join(' ');
 const showItems = keyedList(find('#denied ul'), keyOf, callItem);
@@ -15,9 +15,10 @@ function callItem() {
   const node = make('li');
   return {
     node,
-    show({ caller, callee, port, protocol, verdict, connections }) {
+    show({ caller, callee, port, protocol, verdict, connections, seconds_ago: secondsAgo }) {
       const at = port ? `port ${port}/${protocol}` : protocol;
-      setPhrase(node, '', caller, ' to ', callee, `, ${at}: ${plural(connections, 'connection')} ${verdict}`);
+      const last = moment(Date.now() - secondsAgo * 1000);
+      setPhrase(node, '', caller, ' to ', callee, `, ${at}: ${plural(connections, 'connection')} ${verdict}, last at ${last}`);
     },
   };
 }

@@ -3,9 +3,10 @@
 import { find, keyedList, make, setAttribute, setText } from './dom.js';
 import { followEvidence } from './evidence.js';
 import { moment, plural } from './format.js';
-import { first, isJob, isUpdating, taskNeedsAttention } from './model.js';
+import { first, isJob, isUpdating, outcomeOf, runningOf, taskNeedsAttention } from './model.js';
 import { followLog } from './log.js';
 import { currentView, linkTo, opened, openView } from './route.js';
+import { readJson } from './stream.js';
 import { updateBar } from './update.js';
 
 const MOST_TASKS = 60;
@@ -18,6 +19,8 @@ const showProperties = keyedList(find('#properties'), ([name]) => name, property
 const showTasks = keyedList(find('#tasks'), task => task.id, taskItem);
 /** Where the keyboard was when the details were opened. */
 let origin = null;
+/** The task whose log is open. It leaves the list when it is replaced, but its log stays. */
+let logged = null;
 /** Settings and usage of the open service, which the nodes measure on request. */
 let settings = { service: null, askedAt: 0, properties: [] };
 
@@ -46,7 +49,7 @@ export function showDetails(cluster) {
   followEvidence(service?.id ?? null);
   if (!name) return followLog(null);
   const tasks = service?.tasks ?? [];
-  const task = tasks.find(({ id }) => id === taskId);
+  logged = [...tasks, logged].find(task => task?.id === taskId);
   const shown = first(tasks, MOST_TASKS, taskNeedsAttention);
   setText(title, name);
   loadSettings(service);
@@ -56,10 +59,10 @@ export function showDetails(cluster) {
   showTasks(shown);
   const rest = tasks.length - shown.length;
   setText(find('#more-tasks'), rest ? `+ ${plural(rest, 'more task')}` : '');
-  setText(find('#log-title'), taskId ? `Logs of ${task?.name ?? 'a removed task'}` : 'Logs');
+  setText(find('#log-title'), taskId ? `Logs of ${logged?.title ?? `task ${taskId}`}` : 'Logs');
   setAttribute(find('#log-all'), 'href', linkTo(name));
   find('#log-all').hidden = !taskId;
-  return followLog(taskId ? `tasks/${taskId}` : service && `services/${service.id}`);
+  return followLog(taskId ? `tasks/${encodeURIComponent(taskId)}` : service && `services/${service.id}`);
 }
 
 async function loadSettings(service) {
@@ -68,25 +71,22 @@ async function loadSettings(service) {
   asked.service = service;
   if (!service || Date.now() - asked.askedAt < SETTINGS_EVERY) return;
   asked.askedAt = Date.now();
-  // The header reports a lost connection.
-  const response = await fetch(`services/${service.id}`).catch(() => null);
-  if (response?.ok) asked.properties = await response.json();
+  asked.properties = await readJson(`services/${service.id}`) ?? [];
   if (asked === settings) showProperties(propertiesOf(asked.service));
 }
 
 function propertiesOf(service) {
-  const { ports, networks, image, update: last } = service;
+  const { ports, networks, image } = service;
   const modes = { global: ' (global)', 'replicated-job': ' (job)', 'global-job': ' (global job)' };
   const running = isJob(service) ? `${service.running} running, ${service.completed} completed`
-    : `${service.running} of ${service.desired} running`;
-  const outcome = last && !isUpdating(service) ? [last.state.replace('_', ' '), last.message] : [];
+    : `${runningOf(service)} of ${service.desired} running`;
   return [
     ['Tasks', running + (modes[service.mode] ?? '')],
     ['Image', image],
     ['Ports', ports.join(', ')],
     ['Networks', networks.join(', ')],
+    ['Last update', outcomeOf(service)],
     ...settings.properties,
-    ['Last update', outcome.filter(Boolean).join(': ')],
   ].filter(([, value]) => value);
 }
 
@@ -123,7 +123,7 @@ function taskItem() {
       setAttribute(dot, 'class', `dot ${task.kind}`);
       setText(name, task.label);
       setText(host, task.host?.name ?? (task.node ? 'removed node' : 'unassigned'));
-      setText(state, `${task.word} since ${moment(task.since)}`);
+      setText(state, task.lastWord ? `unknown, last seen ${task.lastWord}` : `${task.word} since ${moment(task.since)}`);
       setText(error, task.error);
     },
   };

@@ -1,6 +1,7 @@
 // What the nodes observe about the tasks of the open service, as `swarmnet status SERVICE` shows it.
 
 import { find, keyedList, make, setText } from './dom.js';
+import { readJson } from './stream.js';
 
 /** @typedef {{count: number, text: string}} Counted */
 /**
@@ -41,12 +42,9 @@ async function load() {
   if (!serviceId || !box.open || document.hidden || isLoading) return;
   const askedId = serviceId;
   isLoading = true;
-  // The header reports a lost connection.
-  const tasks = await fetch(`services/${askedId}/evidence`)
-    .then(response => (response.ok ? response.json() : null))
-    .catch(() => null);
+  const tasks = await readJson(`services/${askedId}/evidence`);
   isLoading = false;
-  if (tasks && askedId === serviceId) showTasks(tasks);
+  if (askedId === serviceId) showTasks(tasks ?? []);
 }
 
 function taskItem() {

@@ -17,9 +17,15 @@ export function addSample(sample) {
   });
 }
 
+export function forgetSamples() {
+  samples = [];
+}
+
+export const measuredSeconds = () => samples.reduce((sum, { seconds }) => sum + seconds, 0);
+
 /** One flow for each pair of ends, with its mean rates and the number of dropped packets. */
 export function averageFlows(services) {
-  const total = samples.reduce((sum, { seconds }) => sum + seconds, 0);
+  const total = measuredSeconds();
   const flows = new Map();
   for (const { seconds, flows: sampled } of samples) {
     for (const { from, to, connections, bytes, dropped, why, denied } of sampled) {

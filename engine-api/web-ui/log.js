@@ -7,8 +7,6 @@ import { readLines } from './stream.js';
 const MOST_LINES = 2000;
 /** Colours repeat after so many tasks. */
 const COLOURS = 8;
-/** Terminal colours and other control sequences would only be noise here. */
-const CONTROL_SEQUENCES = /\x1b\[[0-9;?]*[A-Za-z]/g;
 
 const box = find('#log');
 const pause = find('#pause');
@@ -37,6 +35,7 @@ export function followLog(path) {
   [waiting, newest, shownBefore, isPaused] = [[], new Map(), new Map(), false];
   colours.clear();
   showWaiting();
+  setText(find('#log-trouble'), '');
   if (!path) return;
   const { signal } = reading;
   const onTrouble = reason => {
@@ -75,6 +74,6 @@ function lineElement({ task, time, stream, line }) {
   if (!colours.has(task)) colours.set(task, colours.size % COLOURS);
   const node = make('div', stream === 'stderr' ? 'stderr' : '');
   const name = make('b', `colour-${colours.get(task)}`, task);
-  node.append(name, ` ${clock(new Date(time))} `, make('span', '', line.replace(CONTROL_SEQUENCES, '')));
+  node.append(name, ` ${clock(new Date(time))} `, make('span', '', line));
   return node;
 }

@@ -1,6 +1,6 @@
 // What the server's state means: which task belongs where, how it is, and what to call it.
 
-import { byName, plural } from './format.js';
+import { byName, moment, plural } from './format.js';
 
 const UPDATES = {
   updating: 'updating', paused: 'update paused',
@@ -8,6 +8,8 @@ const UPDATES = {
 };
 /** States of tasks that the page words differently from Docker. */
 const STATE_WORDS = { new: 'pending', complete: 'completed', shutdown: 'stopped', remove: 'being removed' };
+/** A service needs attention for so many milliseconds after the rollback of a failed update. */
+const ROLLBACK_IS_RECENT = 3_600_000;
 
 /** How a service looks: its colour, its mark, and how far up it is listed. */
 export const CONDITIONS = {
@@ -21,6 +23,8 @@ export const CONDITIONS = {
   idle: { kind: 'idle', mark: '', urgency: 0 },
 };
 
+export const needsAttention = service => service.condition.urgency > CONDITIONS.healthy.urgency;
+
 /** Adds to the server's state how its services, tasks and nodes belong together. */
 export function understand(state) {
   const services = new Map(state.services.map(service => [service.id, { ...service, tasks: [] }]));
@@ -29,7 +33,7 @@ export function understand(state) {
   const tasks = state.tasks.map(task => describeTask(task, services.get(task.service), nodes.get(task.node)));
   tasks.sort((a, b) => byName(a.label, b.label));
   for (const task of tasks) task.owner?.tasks.push(task);
-  for (const service of services.values()) describeService(service);
+  for (const service of services.values()) describeService(service, state.time);
   const homeless = { id: '', name: 'Unassigned', tasks: [] };
   for (const task of tasks.filter(({ isPast }) => !isPast)) {
     if (task.host) task.host.tasks.push(task);
@@ -54,11 +58,13 @@ function describeTask(task, owner, host) {
   const leaves = task.state === 'running' && ['shutdown', 'remove'].includes(task.desired);
   const isUpdated = owner && isUpdating(owner) && task.current;
   const label = !owner ? task.name : owner.mode !== 'replicated' ? owner.label : owner.label + slot;
-  return {
-    ...task, owner, host, label, leaves,
-    kind: leaves ? 'leaving' : kindOf(task.state, isUpdated),
-    word: leaves ? 'stopping' : STATE_WORDS[task.state] ?? task.state,
-  };
+  const title = owner?.mode.startsWith('global') && host ? `${owner.name}.${host.name}` : task.name;
+  const kind = leaves ? 'leaving' : kindOf(task.state, isUpdated);
+  const word = leaves ? 'stopping' : STATE_WORDS[task.state] ?? task.state;
+  const described = { ...task, owner, host, label, title, leaves, kind, word };
+  // Only its node reports the state of a task.
+  const isUnknown = task.node && host?.state !== 'ready' && !isOver(described);
+  return isUnknown ? { ...described, kind: 'unknown', word: 'unknown', lastWord: word } : described;
 }
 
 function kindOf(state, isUpdated) {
@@ -74,7 +80,13 @@ export const isUpdating = service => Boolean(service.update && UPDATES[service.u
 
 export const isJob = service => service.mode.endsWith('job');
 
-function describeService(service) {
+function describeService(service, time) {
+  const { update } = service;
+  service.isRolledBack = update?.state === 'rollback_completed';
+  service.hasJustFailed = service.isRolledBack && update.failed
+    && new Date(time) - new Date(update.completed) < ROLLBACK_IS_RECENT;
+  // After a change of leader, the tasks of a node count again when it has connected.
+  service.isUncounted = service.tasks.some(task => task.state === 'running' && task.host?.connecting);
   service.slots = [];
   service.reason = '';
   const isPerNode = service.mode.startsWith('global');
@@ -90,7 +102,7 @@ function describeService(service) {
 /** How far the update of one place of a service is, or nothing if the place is given up. */
 function slotKind(tasks) {
   const kinds = tasks.filter(task => !task.isPast && !task.leaves).map(task => task.kind);
-  return ['new', 'wait', 'bad', 'good'].find(kind => kinds.includes(kind));
+  return ['new', 'wait', 'bad', 'good', 'unknown'].find(kind => kinds.includes(kind));
 }
 
 /** True for a job or a one-shot service whose tasks have all exited with 0. */
@@ -110,19 +122,29 @@ export function noteOn(service) {
   if (isBetweenRuns(service)) return 'waiting for its next run';
   if (hasCompleted(service)) return isJob(service) ? '' : 'exited with code 0';
   const inState = kind => service.slots.filter(slot => slot === kind).length;
-  const pending = inState('wait') ? `${plural(inState('wait'), 'task')} pending` : '';
-  const failed = inState('bad') ? `${plural(inState('bad'), 'task')} failed` : '';
-  const trouble = [pending, failed].filter(Boolean).join(', ') + (service.reason && `: ${service.reason}`);
+  const words = Object.entries({ wait: 'pending', bad: 'failed', unknown: 'unknown' });
+  const counts = words.filter(([kind]) => inState(kind)).map(([kind, word]) => `${plural(inState(kind), 'task')} ${word}`);
+  const trouble = counts.join(', ') + (service.reason && `: ${service.reason}`);
+  if (service.isRolledBack) return [`update ${outcomeOf(service)}`, trouble].filter(Boolean).join(', ');
   if (!isUpdating(service)) return trouble;
   const total = plural(service.slots.length, 'task');
   const progress = `${UPDATES[service.update.state]}: ${inState('new')} of ${total} done`;
   return trouble ? `${progress}, ${trouble}` : progress;
 }
 
+/** How and when the last update has ended, or an empty text. */
+export function outcomeOf(service) {
+  if (!service.update || isUpdating(service)) return '';
+  const { completed } = service.update;
+  return (service.isRolledBack ? 'rolled back' : 'completed') + (completed ? ` (${moment(completed)})` : '');
+}
+
+export const runningOf = service => (service.isUncounted ? '?' : service.running);
+
 /** "2/3", or how far a job is. A server that has exited with 0 is a fault, and does not count as completed. */
 export function taskCountOf(service, condition) {
   if (hasCompleted(service) && condition !== CONDITIONS.fault) return 'completed';
-  return isJob(service) ? `${service.completed} completed` : `${service.running}/${service.desired}`;
+  return isJob(service) ? `${service.completed} completed` : `${runningOf(service)}/${service.desired}`;
 }
 
 /** Returns one of the `CONDITIONS`. Only a fault among the findings about the service makes it red. */
@@ -130,8 +152,9 @@ export function conditionOf(service, findings) {
   if (findings.some(finding => finding.severity === 'broken')) return CONDITIONS.fault;
   const isAtRest = hasCompleted(service) || isBetweenRuns(service);
   const lacksTasks = !isJob(service) && !isAtRest && service.running < service.desired;
-  if (lacksTasks && service.running === 0) return CONDITIONS.stopped;
-  if (findings.length || service.slots.includes('bad')) return CONDITIONS.warning;
+  if (lacksTasks && service.running === 0 && !service.isUncounted) return CONDITIONS.stopped;
+  const hasLostTask = service.slots.includes('unknown') && lacksTasks && !service.isUncounted;
+  if (findings.length || service.slots.includes('bad') || hasLostTask || service.hasJustFailed) return CONDITIONS.warning;
   if (hasCompleted(service)) return CONDITIONS.completed;
   if (lacksTasks || isUpdating(service)) return CONDITIONS.changing;
   return service.running ? CONDITIONS.healthy : CONDITIONS.idle;
@@ -144,4 +167,4 @@ export function first(items, limit, needsAttention) {
   return [...urgent, ...others].slice(0, limit);
 }
 
-export const taskNeedsAttention = ({ kind }) => kind === 'wait' || kind === 'bad';
+export const taskNeedsAttention = ({ kind }) => ['wait', 'bad', 'unknown'].includes(kind);

@@ -75,18 +75,20 @@ function nodeItem() {
   };
 }
 
-function condition({ id, state, availability }) {
+function condition({ id, state, connecting, availability }) {
   if (!id) return 'wait';
+  if (connecting) return 'new';
   if (state !== 'ready') return 'bad';
   return availability === 'active' ? 'good' : 'wait';
 }
 
-function factsOf({ id, role, leader, state, availability, message, address, labels }) {
+function factsOf({ id, role, leader, state, connecting, availability, message, address, labels }) {
   if (!id) return 'These tasks are waiting for a node.';
   const availabilities = { drain: 'drained', pause: 'paused (accepts no new tasks)' };
   const labelTexts = Object.entries(labels).map(([name, value]) => (value ? `${name}=${value}` : name));
+  const states = connecting ? ['connecting to the leader'] : [state === 'ready' ? '' : state, message];
   return [
-    state === 'ready' ? '' : state, message, availabilities[availability],
+    ...states, availabilities[availability],
     leader ? 'leader' : role, address, ...labelTexts,
   ].filter(Boolean).join(' · ');
 }
@@ -98,13 +100,13 @@ function taskChip() {
   node.dir = 'auto';
   return {
     node,
-    show({ id, name, label, owner, kind, word, state, error }) {
+    show({ id, name, title, label, owner, kind, word, state, error }) {
       const isOpen = owner && owner.name === opened().service;
       setAttribute(node, 'class', `task ${kind}${isOpen ? ' picked' : ''}`);
       setAttribute(node, 'href', owner ? linkTo(owner.name, id) : null);
       setAttribute(node, 'data-task', name);
       setAttribute(node, 'data-state', state);
-      setAttribute(node, 'title', `${name}: ${word}${error && `: ${error}`}`);
+      setAttribute(node, 'title', `${title}: ${word}${error && `: ${error}`}`);
       setText(node, kind === 'good' ? label : `${label} (${kind === 'new' ? 'updated' : word})`);
     },
   };

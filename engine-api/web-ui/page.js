@@ -1,11 +1,13 @@
 // The page of a swarm: reads the events of a manager, and passes each to its section.
 
-import { find, setText } from './dom.js';
+import { find } from './dom.js';
 import { closeDetails, focusDetails, showDetails } from './details.js';
 import { showOpenConnections } from './connections.js';
 import { showDenied } from './denied.js';
 import { showFloating } from './floating.js';
+import { forgetSamples } from './flows.js';
 import { showConnection, showFacts } from './header.js';
+import { headlineOf } from './headline.js';
 import { understand } from './model.js';
 import { showView } from './navigation.js';
 import { showNodes, updateNodes, updateUsage } from './nodes.js';
@@ -15,16 +17,26 @@ import { markFindings, showServices, updateServices } from './services.js';
 import { readEvents } from './stream.js';
 import { addTraffic, updateServiceNames } from './traffic.js';
 import { showUpdates } from './update.js';
-import { showAcknowledged, showProgress, showVerdict } from './verdict.js';
+import { showCheck, showHeadline } from './verdict.js';
+
+const NO_CHECK = { findings: [], operations: [], acknowledged: [] };
 
 let cluster = null;
-let mark = '';
+/** The last check of the swarm through the present connection, or null. */
+let check = null;
+/** True from the loss of the events until the next state. */
+let isOld = false;
 
 function showState(state) {
   cluster = understand(state);
+  if (isOld) {
+    isOld = false;
+    showConnection('');
+    forgetSamples();
+    updateCheck(check);
+  }
   find('main').hidden = false;
-  if (!find('#verdict').dataset.severity) setText(find('#summary'), 'Checking …');
-  showTitle();
+  updateHeadline();
   showFacts(cluster);
   updateServices(cluster);
   updateNodes(cluster);
@@ -33,14 +45,24 @@ function showState(state) {
   showDetails(cluster);
 }
 
-function showFindings(findings) {
-  mark = showVerdict(findings);
-  markFindings(findings);
-  showTitle();
+function updateCheck(update) {
+  check = update;
+  showCheck(check ?? NO_CHECK);
+  markFindings((check ?? NO_CHECK).findings);
+  updateHeadline();
+}
+
+function showLoss(reason) {
+  isOld = true;
+  check = null;
+  showConnection(reason, cluster?.time);
+  updateHeadline();
 }
 
 /** The title shows faults even while another tab is in front. */
-function showTitle() {
+function updateHeadline() {
+  if (!cluster && !isOld) return;
+  const mark = showHeadline(headlineOf({ cluster, check, isOld }));
   if (cluster) document.title = `${mark} ${cluster.swarm.name}`;
 }
 
@@ -73,9 +95,7 @@ addEventListener('keydown', event => {
 showView();
 readEvents('events', {
   state: showState,
-  progress: showProgress,
-  faults: showFindings,
-  acknowledged: showAcknowledged,
+  check: updateCheck,
   usage: updateUsage,
   jobs: showJobs,
   volumes: showVolumes,
@@ -84,4 +104,4 @@ readEvents('events', {
   denied: showDenied,
   connections: showOpenConnections,
   traffic: addTraffic,
-}, showConnection);
+}, showLoss);

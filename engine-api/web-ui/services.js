@@ -2,7 +2,7 @@
 
 import { find, foldedList, keyedList, make, setAttribute, setText } from './dom.js';
 import { byName, count, plural } from './format.js';
-import { CONDITIONS, conditionOf, isJob, noteOn, taskCountOf } from './model.js';
+import { conditionOf, isJob, needsAttention, noteOn, taskCountOf } from './model.js';
 import { linkTo, opened } from './route.js';
 
 /** With more services, the stacks are folded at first. */
@@ -19,9 +19,12 @@ let services = [];
 let findingsByService = new Map();
 
 const byUrgency = (left, right) => right.condition.urgency - left.condition.urgency;
-const needsAttention = service => service.condition.urgency > CONDITIONS.healthy.urgency;
 
-filter.addEventListener('input', showServices);
+filter.addEventListener('input', () => {
+  showServices();
+  // On a narrow screen, other sections push the result out of view.
+  if (find('nav').offsetParent) find('#services').scrollIntoView();
+});
 
 export function updateServices(cluster) {
   services = [...cluster.services.values()].sort((left, right) => byName(left.name, right.name));
@@ -41,7 +44,7 @@ export function showServices() {
 
   const wanted = filter.value.trim().toLowerCase();
   const found = judged.filter(service => service.name.toLowerCase().includes(wanted));
-  showStacks(stacksOf(found));
+  showStacks(stacksOf(found, Boolean(wanted) || found.length <= UNFOLDED_SERVICES_MAX));
   const whyEmpty = services.length ? `No service matches “${filter.value}”.`
     : 'There are no services yet. Deploy one with: docker stack deploy --compose-file compose.yaml NAME';
   setText(find('#no-services'), found.length ? '' : whyEmpty);
@@ -52,11 +55,10 @@ function withCondition(service) {
 }
 
 /** Groups services that are sorted by urgency. Stacks with problems come first, and services without a stack last. */
-function stacksOf(sorted) {
-  const isShortList = sorted.length <= UNFOLDED_SERVICES_MAX;
+function stacksOf(sorted, isUnfolded) {
   const groups = Map.groupBy(sorted, service => service.stack ?? '');
   const stacks = [...groups].map(([name, members]) => {
-    return { name, members, isShortList, condition: members[0].condition };
+    return { name, members, isUnfolded, condition: members[0].condition };
   });
   const byStackName = (left, right) => !left.name - !right.name || byName(left.name, right.name);
   return stacks.sort((left, right) => byUrgency(left, right) || byStackName(left, right));
@@ -76,8 +78,8 @@ function stackItem() {
   let wasWanted = null;
   return {
     node,
-    show({ name, members, isShortList, condition }) {
-      const isWanted = isShortList || members.some(service => service.name === opened().service);
+    show({ name, members, isUnfolded, condition }) {
+      const isWanted = isUnfolded || members.some(service => service.name === opened().service);
       // The reader's own choice stays until the reason to open the stack changes.
       if (isWanted !== wasWanted) details.open = isWanted;
       wasWanted = isWanted;

@@ -2,13 +2,15 @@
 
 import { find, keyedList, make, setText } from './dom.js';
 import { plural } from './format.js';
-import { addSample, averageFlows, busiest } from './flows.js';
+import { addSample, averageFlows, busiest, measuredSeconds } from './flows.js';
 import { showTotal } from './header.js';
 import { drawMap } from './map.js';
 
+/** The nodes count one packet in 16, so a shorter time says little about the rates. */
+const MEASURED_SECONDS_MIN = 10;
+
 const showDrops = keyedList(find('#drops'), ({ key }) => key, dropItem);
 let services = new Map();
-let hasNumbers = false;
 
 new ResizeObserver(showTraffic).observe(find('#traffic'));
 
@@ -19,19 +21,19 @@ export function updateServiceNames(cluster) {
 
 export function addTraffic(sample) {
   addSample(sample);
-  hasNumbers = true;
   showTraffic();
 }
 
 function showTraffic() {
-  if (!hasNumbers) return;
-  const flows = averageFlows(services);
+  const isMeasured = measuredSeconds() >= MEASURED_SECONDS_MIN;
+  const flows = isMeasured ? averageFlows(services) : [];
   const { shown, hidden } = busiest(flows);
-  showTotal(flows);
+  showTotal(isMeasured ? flows : null);
   drawMap(shown);
   showDrops(flows.filter(({ dropped }) => dropped));
   const quieter = hidden ? `${plural(hidden, 'service')} with less traffic not shown.` : '';
-  setText(find('#traffic-note'), flows.length ? quieter : 'No traffic to or between services.');
+  const whyEmpty = isMeasured ? 'No traffic to or between services.' : 'Measuring …';
+  setText(find('#traffic-note'), flows.length ? quieter : whyEmpty);
 }
 
 function dropItem() {

@@ -5,8 +5,8 @@ import { moment } from './format.js';
 import { isUpdating, noteOn } from './model.js';
 import { linkTo, opened } from './route.js';
 
-const ORDER = ['new', 'wait', 'bad', 'good'];
-const WORDS = { new: 'updated', wait: 'pending', bad: 'failed', good: 'not yet updated' };
+const ORDER = ['new', 'wait', 'bad', 'unknown', 'good'];
+const WORDS = { new: 'updated', wait: 'pending', bad: 'failed', unknown: 'unknown', good: 'not yet updated' };
 /** More segments than this cannot be told apart: then there is one for each state. */
 const MOST_SEGMENTS = 40;
 

@@ -1,4 +1,4 @@
-// The findings of `swarmnet status`, the worst first, and the operations in progress.
+// The headline, the findings of `swarmnet status`, the worst first, and the operations in progress.
 
 import { find, foldedList, make, setAttribute, setText } from './dom.js';
 import { plural } from './format.js';
@@ -7,7 +7,7 @@ import { linkTo } from './route.js';
 
 const UNFOLDED_FINDINGS = 3;
 const UNFOLDED_OPERATIONS = 3;
-const MARKS = { broken: '✗', warning: '!' };
+const MARKS = { broken: '✗', warning: '!', unknown: '?' };
 
 /** The text of an item is no key: its numbers change, as in "900 MB left". */
 const byPosition = (item, index) => index;
@@ -20,16 +20,18 @@ const showOperations = foldedList(find('#progress ul'), byPosition, operationIte
   limit: UNFOLDED_OPERATIONS,
   noun: 'operation',
 });
-let operationCount = 0;
 
-/** Shows what is in progress. The findings follow in the next event. */
-export function showProgress(operations) {
-  operationCount = operations.length;
-  find('#progress').hidden = operationCount === 0;
+/** Shows the result of a check of the swarm. */
+export function showCheck({ findings, operations, acknowledged }) {
+  const isFault = finding => finding.severity === 'broken';
+  showFindings(findings.toSorted((left, right) => isFault(right) - isFault(left)));
+  setText(find('#badge'), findings.length ? String(findings.length) : '');
+  find('#progress').hidden = operations.length === 0;
   showOperations(operations);
+  showAcknowledged(acknowledged);
 }
 
-export function showAcknowledged(findings) {
+function showAcknowledged(findings) {
   const line = find('#acknowledged');
   const names = findings.map(({ code, service }) => (service ? `${code} (${service})` : code));
   line.hidden = findings.length === 0;
@@ -37,23 +39,11 @@ export function showAcknowledged(findings) {
   setAttribute(line, 'title', names.join(', '));
 }
 
-/** Shows the findings, and returns the mark of the worst one, or an empty text. */
-export function showVerdict(findings) {
-  const faults = findings.filter(finding => finding.severity === 'broken');
-  const warnings = findings.filter(finding => finding.severity !== 'broken');
-  const sorted = [...faults, ...warnings];
-  const severity = sorted[0]?.severity ?? (operationCount ? 'progress' : 'none');
-  const counts = [
-    [faults.length, 'fault'],
-    [warnings.length, 'warning'],
-  ];
-  const parts = counts.filter(([size]) => size).map(([size, noun]) => plural(size, noun));
-  const withoutFindings = operationCount ? `${plural(operationCount, 'operation')} in progress` : 'No problems found';
-  setText(find('#summary'), parts.join(', ') || withoutFindings);
+/** Shows the headline, and returns its mark, or an empty text. */
+export function showHeadline({ severity, text }) {
+  setText(find('#summary'), text);
   setAttribute(find('#verdict'), 'data-severity', severity);
   setAttribute(find('#badge'), 'data-severity', severity);
-  setText(find('#badge'), findings.length ? String(findings.length) : '');
-  showFindings(sorted);
   return MARKS[severity] ?? '';
 }
 

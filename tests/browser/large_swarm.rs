@@ -21,6 +21,11 @@ const ONLY_NODES: (&str, &str) = (
     "document.querySelector('#nodes').offsetParent && !document.querySelector('#services').offsetParent",
 );
 
+const FILTERED: (&str, &str) = (
+    "a filter unfolds its 30 matches",
+    "document.querySelectorAll('#stacks details[open] [data-service^=team2_]').length === 30",
+);
+
 /// Leaves a screenshot of each size in the directory.
 pub(crate) async fn read(browser: &Client, directory: &str) -> anyhow::Result<()> {
     browser.set_window_size(1440, 1000).await?;
@@ -35,6 +40,8 @@ pub(crate) async fn read(browser: &Client, directory: &str) -> anyhow::Result<()
         ("the fault leads to its constraint", "text('#properties').includes('disk==ssd')"),
     )
     .await?;
+    browser.find(Locator::Css("#filter")).await?.send_keys("team2_").await?;
+    becomes(browser, FILTERED).await?;
     browser.set_window_size(390, 2600).await?;
     open(browser, "#service=db").await?;
     becomes(

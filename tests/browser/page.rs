@@ -13,10 +13,15 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Opens the web UI of this host's manager; `place` is the end of the address, such as `#service=web`.
 pub(crate) async fn open(browser: &Client, place: &str) -> anyhow::Result<()> {
-    let password = std::fs::read_to_string(PASSWORD)?;
-    // A page may not ask for its data with the password in its address: the browser remembers it.
-    browser.goto(&format!("https://x:{}@{MANAGER}:{PORT}/ui/page.css", password.trim())).await?;
+    // This logs in, and makes the browser load the page again.
+    open_with_password(browser, "page.css").await?;
     Ok(browser.goto(&format!("https://{MANAGER}:{PORT}/ui/{place}")).await?)
+}
+
+/// Opens a file of the web UI with the password in the address. The browser remembers the password.
+pub(crate) async fn open_with_password(browser: &Client, file: &str) -> anyhow::Result<()> {
+    let password = std::fs::read_to_string(PASSWORD)?;
+    Ok(browser.goto(&format!("https://x:{}@{MANAGER}:{PORT}/ui/{file}", password.trim())).await?)
 }
 
 /// Waits until a script finds in the web UI what it should.

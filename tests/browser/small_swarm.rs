@@ -28,6 +28,8 @@ const SEEN: &[(&str, &str)] = &[
         "denied traffic is drawn",
         "document.querySelector('.flow.denied[data-from=intruder][data-to=web]')",
     ),
+    ("rates are estimates", "text('#facts').includes('about ')"),
+    ("denials have a time", "text('#denied').includes('denied, last at ')"),
     ("with its port", "text('#denied:not([hidden])').includes('intruder to web, port 80/tcp')"),
     (
         "an open connection is measured",

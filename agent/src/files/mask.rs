@@ -1,4 +1,5 @@
-//! Masks a task's secrets in texts that the node reports, such as the output of a health check.
+//! Masks a task's secrets in texts that the node reports, such as the output of a health check, and in
+//! the log lines for the web UI. The values of variables such as `DB_PASSWORD` count as secrets.
 //!
 //! The output of a failed task is read after its secrets have left the node. So a mask has only
 //! hashes of them, with a key of its own.
@@ -6,12 +7,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 
+use swarmnet_model::diagnostics::task_evidence::without_escapes;
+
 const REPLACEMENT: &str = "***";
 /// Shorter lines, such as the braces of a JSON document, occur in most texts.
 const LINE_BYTES_MIN: usize = 4;
 /// A line is recognised by so many of its first bytes. This bounds the work for each byte of a text,
 /// and finds a long line whose end was cut off.
 const PREFIX_BYTES_MAX: usize = 32;
+/// A variable is secret if a word of its name ends with one of these, as in `PGPASSWORD` or `API_KEYS`.
+const SECRET_WORDS: &[&str] =
+    &["PASS", "PASSWD", "PASSWORD", "PASSPHRASE", "PWD", "SECRET", "TOKEN", "KEY", "CREDENTIAL"];
+/// A variable whose name ends with one of these only says where the secret is.
+const PLACE_ENDINGS: &[&str] = &["_FILE", "_PATH", "_DIR"];
 
 /// Recognises each line of some secrets.
 #[derive(Default)]
@@ -23,6 +31,19 @@ pub(crate) struct SecretMask {
 }
 
 impl SecretMask {
+    /// Returns the mask for the secret ones of these variables, each `NAME=VALUE`.
+    pub(super) fn of_environment(variables: &[String]) -> Self {
+        let mut mask = Self::default();
+        for (name, value) in variables.iter().filter_map(|variable| variable.split_once('=')) {
+            // A template gets its value from the task's secrets.
+            let is_literal = !value.contains("{{") && !matches!(value, "true" | "false");
+            if is_literal && is_secret_name(name) {
+                mask.add(value.as_bytes());
+            }
+        }
+        mask
+    }
+
     pub(super) fn add(&mut self, secret: &[u8]) {
         let lines = secret.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
         for line in lines.filter(|line| line.len() >= LINE_BYTES_MIN) {
@@ -51,6 +72,12 @@ impl SecretMask {
         masked
     }
 
+    /// Returns a log line without secrets, terminal escapes and its line end.
+    pub(crate) fn apply_to_line(&self, line: &str) -> String {
+        // A secret may contain a control character, or be interrupted by a colour.
+        self.apply(&without_escapes(self.apply(line).trim_end()))
+    }
+
     /// Returns the length of the longest secret line with which a text begins.
     fn secret_at_start(&self, text: &[u8]) -> Option<usize> {
         self.prefix_lengths
@@ -61,9 +88,40 @@ impl SecretMask {
     }
 }
 
+fn is_secret_name(name: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    let is_place = name == "PWD" || PLACE_ENDINGS.iter().any(|ending| name.ends_with(ending));
+    let is_secret_word = |word: &str| {
+        let singular = word.strip_suffix('S').unwrap_or(word);
+        SECRET_WORDS.iter().any(|secret| word.ends_with(secret) || singular.ends_with(secret))
+    };
+    !is_place && name.split(|character: char| !character.is_ascii_alphabetic()).any(is_secret_word)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn variables_are_masked_by_their_names() {
+        let masked = |name: &str, value: &str| {
+            SecretMask::of_environment(&[format!("{name}={value}")]).apply(value) == REPLACEMENT
+        };
+        for name in ["PGPASSWORD", "db_pass", "MYSQL_PWD", "apiKey", "API_KEYS", "SECRET_KEY_BASE"]
+        {
+            assert!(masked(name, "a=b=c"), "{name}");
+        }
+        for name in ["DB_HOST", "KEYCLOAK_URL", "DB_PASSWORD_FILE", "PWD"] {
+            assert!(!masked(name, "a=b=c"), "{name}");
+        }
+        assert!(!masked("ALLOW_EMPTY_PASSWORD", "true"));
+    }
+
+    #[test]
+    fn a_colour_does_not_hide_a_secret() {
+        let mask = SecretMask::of_environment(&["TOKEN=hunter2".to_owned()]);
+        assert_eq!(mask.apply_to_line("with hun\u{1b}[1mter2\r\n"), "with ***");
+    }
 
     #[test]
     fn each_line_of_each_secret_is_masked() {

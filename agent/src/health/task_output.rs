@@ -51,12 +51,12 @@ async fn output_of(engine: &dyn Engine, files: &FileStore, task: &Task) -> Optio
     let last_log_line = lines.into_iter().flatten().rfind(|line| !line.trim_ascii().is_empty());
     // A text that cannot be masked is not reported.
     let mask = files.mask(task);
-    let masked = |text: Option<String>| Some(mask.as_ref()?.apply(&text?));
+    let mask = mask.as_deref();
     Some(TaskOutput {
         task: task.id.clone(),
         is_oom_killed: container.is_oom_killed,
-        health_check: masked(container.failed_check),
-        last_log_line: masked(last_log_line),
+        health_check: mask.zip(container.failed_check).map(|(mask, text)| mask.apply(&text)),
+        last_log_line: mask.zip(last_log_line).map(|(mask, line)| mask.apply_to_line(&line)),
     })
 }
 

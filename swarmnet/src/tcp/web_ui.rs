@@ -16,6 +16,7 @@ use swarmnet_model::IdSource as _;
 use swarmnet_model::id::base36;
 use swarmnet_proto::transport::web_ui_acceptor;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -30,12 +31,13 @@ const PASSWORD_MIN: usize = 8;
 const CONNECTIONS_MAX: usize = 256;
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// Serves the web UI until cancelled. An error is only logged, because the daemon is useful without
-/// the web UI.
+/// Serves the web UI until cancelled. An error is logged and sent to `problem`, because the daemon is useful
+/// without the web UI.
 pub(crate) async fn serve(
     addr: SocketAddr,
     state_dir: PathBuf,
     api_socket: PathBuf,
+    problem: watch::Sender<Option<String>>,
     stop: CancellationToken,
 ) {
     let serving = async {
@@ -45,6 +47,7 @@ pub(crate) async fn serve(
                 error = format!("{error:#}"),
                 "cannot serve the web UI; the daemon runs without it"
             );
+            problem.send_replace(Some(format!("cannot serve the web UI: {error:#}")));
         }
     };
     stop.run_until_cancelled(serving).await.unwrap_or(());
@@ -66,8 +69,13 @@ async fn run(addr: SocketAddr, state_dir: &Path, api_socket: PathBuf) -> anyhow:
         let (acceptor, gate) = (acceptor.clone(), Arc::clone(&gate));
         async move {
             let Ok(client) = stream.peer_addr() else { return };
-            if let Ok(Ok(stream)) = timeout(HANDSHAKE, acceptor.accept(stream)).await {
-                gate.serve(stream, client.ip().to_canonical()).await;
+            let client = client.ip().to_canonical();
+            let Ok(Ok(stream)) = timeout(HANDSHAKE, acceptor.accept(stream)).await else { return };
+            let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2".as_slice());
+            if is_http2 {
+                gate.serve_http2(stream, client).await;
+            } else {
+                gate.serve(stream, client).await;
             }
         }
     };

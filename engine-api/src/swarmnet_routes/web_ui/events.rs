@@ -1,29 +1,31 @@
 //! Server-sent events of the web UI: state, faults and traffic, each at an interval of its
 //! own.
+//!
+//! Events flow only while a leader confirms this manager's tables. The page marks its data as old when they stop.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::ready;
-use futures::stream::{BoxStream, StreamExt, once, select, select_all, unfold};
+use futures::stream::{BoxStream, StreamExt, once, select_all, unfold};
 use http::Response;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use serde::Serialize;
-use swarmnet_model::diagnostics::health::Severity;
 use swarmnet_model::diagnostics::query::Question;
-use swarmnet_model::{FindingCode, Health, Tables, Version};
+use swarmnet_model::{CallError, Tables, Version};
 use swarmnet_volumes::coordinator::listed;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::state::{State, StateSource, state};
-use super::traffic;
+use super::{check, traffic};
 use crate::app::{App, Exchange};
 use crate::body::BoxError;
 use crate::control_plane::RaftView;
+use crate::error::ApiError;
 use crate::reply::Answer;
 use crate::swarmnet_routes::reports::{activity, node_usage};
 
@@ -36,36 +38,47 @@ const STATE_BYTES_PER_SECOND: usize = 1 << 20;
 const TRAFFIC_EVERY: Duration = Duration::from_secs(2);
 const REPORTS_EVERY: Duration = Duration::from_secs(10);
 const HISTORY_ENTRIES_MAX: usize = 200;
-const FAULTS_EVERY: Duration = Duration::from_secs(15);
+/// Together, these two are shorter than `EVENT_SILENCE` in `stream.js`.
+const CONFIRMATION_EVERY: Duration = Duration::from_secs(2);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(4);
 
-#[derive(Serialize)]
-struct Fault {
-    severity: &'static str,
-    code: FindingCode,
-    node: String,
-    what: String,
-    consequence: String,
-    remedy: String,
-    service: Option<String>,
-    output: Option<String>,
-}
-
-/// Streams events until the browser disconnects, or until this node is no manager any more.
+/// Streams events until the browser disconnects, or until one kind of event cannot be made any more.
 pub(super) async fn stream(x: Exchange) -> Answer {
     // Without a leader, or on a worker, this error tells the browser the reason.
-    let tables = x.app.tables().await?;
-    let states = states(x.app.clone(), tables).map(Some).chain(once(async { None }));
-    let others = select_all(
-        [faults, floating, flows, calls, reports, usage].map(|start| start(x.app.clone())),
-    )
-    .map(Some);
-    let events = select(states, others).take_while(|event| ready(event.is_some()));
+    let tables = confirmed_tables(&x.app).await?;
+    let starts = [confirmations, checks, floating, flows, calls, reports, usage];
+    let kinds = starts.map(|start| start(x.app.clone()));
+    let kinds = [states(x.app.clone(), tables)].into_iter().chain(kinds);
+    let events = select_all(kinds.map(with_end)).take_while(|event| ready(event.is_some()));
     let frames = events.map(|event| Ok::<_, BoxError>(Frame::data(event.unwrap_or_default())));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)
+}
+
+/// Adds `None` after the last event.
+fn with_end(events: BoxStream<'static, Bytes>) -> BoxStream<'static, Option<Bytes>> {
+    events.map(Some).chain(once(ready(None))).boxed()
+}
+
+async fn confirmed_tables(app: &App) -> Result<Arc<Tables>, ApiError> {
+    timeout(CONFIRMATION_TIMEOUT, app.tables()).await.map_err(|_| CallError::no_leader())?
+}
+
+/// Sends an event for each confirmation by the leader, and ends with the reason why one has failed.
+fn confirmations(app: Arc<App>) -> BoxStream<'static, Bytes> {
+    unfold(Some(app), |app: Option<Arc<App>>| async move {
+        let app = app?;
+        sleep(CONFIRMATION_EVERY).await;
+        let confirmed = confirmed_tables(&app).await;
+        Some(match confirmed {
+            Ok(_) => (event("confirmed", &()), Some(app)),
+            Err(error) => (event("unconfirmed", &error.message()), None),
+        })
+    })
+    .boxed()
 }
 
 fn event(name: &str, data: &impl Serialize) -> Bytes {
@@ -134,35 +147,8 @@ pub(crate) async fn present_state(app: &Arc<App>, tables: Arc<Tables>) -> Option
     made.await.ok()
 }
 
-fn faults(app: Arc<App>) -> BoxStream<'static, Bytes> {
-    unfold((app, false), |(app, has_sent)| async move {
-        if has_sent {
-            sleep(FAULTS_EVERY).await;
-        }
-        let health = crate::swarmnet_routes::health::health(&app).await.ok()?;
-        let progress = event("progress", &health.in_progress);
-        let acknowledged = event("acknowledged", &health.acknowledged);
-        let events = [progress, acknowledged, event("faults", &fault_list(health))];
-        Some((events.concat().into(), (app, true)))
-    })
-    .boxed()
-}
-
-fn fault_list(health: Health) -> Vec<Fault> {
-    let fault = |finding: swarmnet_model::diagnostics::health::Finding| Fault {
-        severity: match finding.severity {
-            Severity::Fault => "broken",
-            Severity::Warning => "warning",
-        },
-        code: finding.code,
-        node: finding.host,
-        what: finding.what,
-        consequence: finding.effect,
-        remedy: finding.remedy,
-        service: finding.service,
-        output: finding.output,
-    };
-    health.findings.into_iter().map(fault).collect()
+fn checks(app: Arc<App>) -> BoxStream<'static, Bytes> {
+    check::results(app).map(|result| event("check", &result)).boxed()
 }
 
 /// Sends the floating addresses at first, and then whenever they change.

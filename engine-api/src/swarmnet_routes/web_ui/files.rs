@@ -20,6 +20,7 @@ const FILES: &[(&str, &[u8])] = &[
     ("flows.js", include_bytes!("../../../web-ui/flows.js")),
     ("format.js", include_bytes!("../../../web-ui/format.js")),
     ("header.js", include_bytes!("../../../web-ui/header.js")),
+    ("headline.js", include_bytes!("../../../web-ui/headline.js")),
     ("layout.js", include_bytes!("../../../web-ui/layout.js")),
     ("log.js", include_bytes!("../../../web-ui/log.js")),
     ("map.js", include_bytes!("../../../web-ui/map.js")),

@@ -4,6 +4,7 @@
 //! Access to the API socket is root access to this node, so only `GET /ui/…` passes.
 
 use std::convert::Infallible;
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,9 +15,9 @@ use base64::prelude::BASE64_STANDARD;
 use http::header::{AUTHORIZATION, HOST, HeaderValue, WWW_AUTHENTICATE};
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use subtle::ConstantTimeEq as _;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
@@ -35,6 +36,8 @@ use crate::reply::{self, Answer};
 
 /// Delay after a wrong password, against guessing.
 const WRONG_PASSWORD_DELAY: Duration = Duration::from_secs(1);
+/// Most open requests of an HTTP/2 connection, which all tabs of a browser share. A tab has two.
+const STREAMS_MAX: u32 = 100;
 
 /// Checks passwords, and passes requests for the web UI on to the API socket.
 pub struct WebUiGate {
@@ -43,14 +46,15 @@ pub struct WebUiGate {
     /// Path of this node's API socket.
     api_socket: PathBuf,
     wrong_passwords: Mutex<WrongPasswords>,
+    hasher: RandomState,
 }
 
 impl WebUiGate {
     pub fn new(password: String, api_socket: PathBuf) -> Self {
-        Self { password, api_socket, wrong_passwords: Mutex::default() }
+        Self { password, api_socket, wrong_passwords: Mutex::default(), hasher: RandomState::new() }
     }
 
-    /// Serves a connection until the client disconnects.
+    /// Serves an HTTP/1.1 connection until the client disconnects.
     pub async fn serve(
         self: Arc<Self>,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -66,15 +70,33 @@ impl WebUiGate {
         let _ended = connection.await;
     }
 
+    /// Serves an HTTP/2 connection until the client disconnects. With HTTP/1.1, a browser has at most six open
+    /// requests, which the events and logs of three tabs use up.
+    pub async fn serve_http2(
+        self: Arc<Self>,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        client: IpAddr,
+    ) {
+        let answer = service_fn(move |request| Arc::clone(&self).answer(request, client));
+        let connection = http2::Builder::new(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .keep_alive_interval(REQUEST_ARRIVAL)
+            .max_concurrent_streams(STREAMS_MAX)
+            .serve_connection(TokioIo::new(stream), answer);
+        // A client may end the connection in any way.
+        let _ended = connection.await;
+    }
+
     async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
         client: IpAddr,
     ) -> Result<Response<Body>, Infallible> {
         let is_right = self.knows(&request);
+        let wrong = (!is_right).then(|| self.hasher.hash_one(request.headers().get(AUTHORIZATION)));
         let answer = if !request.headers().contains_key(AUTHORIZATION) {
             ask_for_password()
-        } else if !self.admit(client, is_right) {
+        } else if !self.admit(client, wrong) {
             Err(ApiError::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 "too many wrong passwords; try again in a minute",
@@ -89,9 +111,9 @@ impl WebUiGate {
         Ok(answer.unwrap_or_else(|error| reply::error(&error)))
     }
 
-    fn admit(&self, client: IpAddr, is_right: bool) -> bool {
+    fn admit(&self, client: IpAddr, wrong: Option<u64>) -> bool {
         let mut attempts = self.wrong_passwords.lock().unwrap_or_else(PoisonError::into_inner);
-        attempts.admit(client, is_right, Instant::now())
+        attempts.admit(client, wrong, Instant::now())
     }
 
     fn knows(&self, request: &Request<Incoming>) -> bool {

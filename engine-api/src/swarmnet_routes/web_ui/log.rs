@@ -1,4 +1,4 @@
-//! Log lines for the web UI, as JSON lines.
+//! Log lines for the web UI, as JSON lines. The node of each task masks its secrets.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use serde_json::json;
-use swarmnet_model::{LogLine, LogOptions, LogSelector, LogSource, Tables};
+use swarmnet_model::diagnostics::logs::MASKED;
+use swarmnet_model::{LogLine, LogOptions, LogSelector, LogSource, Tables, Task};
 
 use crate::app::Exchange;
 use crate::body::BoxError;
@@ -16,6 +17,10 @@ use crate::docker_routes::{service, task};
 use crate::log::options;
 use crate::query::Query;
 use crate::reply::Answer;
+
+/// Stands for a line that has come from or through a program that cannot mask it.
+const UNMASKED: &str =
+    "(not shown, because it is not masked: upgrade all nodes, or use docker service logs)";
 
 /// Streams the log lines of a service or a task until the browser disconnects.
 pub(super) async fn stream(x: Exchange, kind: &str, reference: &str) -> Answer {
@@ -29,7 +34,7 @@ pub(super) async fn stream(x: Exchange, kind: &str, reference: &str) -> Answer {
         u8::from(x.query.is_on("follow")),
         crate::path::encode(x.query.get("tail"))
     ));
-    let wanted: LogOptions = options::read(&both)?;
+    let wanted = LogOptions { masked: true, ..options::read(&both)? };
     let app = Arc::clone(&x.app);
     let lines = x.app.control.logs(selector, wanted).await?;
     let frames = lines.map(move |lines| {
@@ -51,16 +56,26 @@ pub(super) async fn stream(x: Exchange, kind: &str, reference: &str) -> Answer {
 }
 
 fn text(line: &LogLine, tables: &Tables) -> String {
-    let task = tables.tasks.get(&line.task_id).map(|task| task.name());
+    let task = tables.tasks.get(&line.task_id).map(|task| task_name(task, tables));
     let stream = match line.source {
         LogSource::Stdout => "stdout",
         LogSource::Stderr => "stderr",
     };
+    let written = String::from_utf8_lossy(&line.text);
+    let shown = if line.attributes == MASKED { written.trim_end() } else { UNMASKED };
     let object = json!({
         "task": task.unwrap_or_else(|| line.task_id.to_string()),
         "time": line.time.to_string(),
         "stream": stream,
-        "line": String::from_utf8_lossy(&line.text).trim_end_matches(['\n', '\r']),
+        "line": shown,
     });
     format!("{object}\n")
+}
+
+/// Names a task without a slot by the host name of its node.
+fn task_name(task: &Task, tables: &Tables) -> String {
+    match tables.node_of(task).filter(|_| task.slot == 0) {
+        Some(node) => format!("{}.{}", task.service_name, node.hostname()),
+        None => task.name(),
+    }
 }

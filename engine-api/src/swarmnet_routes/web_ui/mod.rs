@@ -7,6 +7,7 @@
 //! ```
 
 pub(crate) mod cache;
+mod check;
 pub(crate) mod events;
 mod files;
 pub(crate) mod gate;

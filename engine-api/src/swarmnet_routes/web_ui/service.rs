@@ -1,5 +1,6 @@
 //! Settings, usage and evidence of the service that is open in the web UI.
 
+use swarmnet_model::diagnostics::failed_update::FailedUpdate;
 use swarmnet_model::node::resources::NANO_CPUS;
 use swarmnet_model::task::container::Mount;
 use swarmnet_model::volume_move::size_text;
@@ -26,7 +27,9 @@ pub(super) async fn properties(x: Exchange, id: &str) -> Answer {
             size_text(row.memory_bytes)
         ));
     }
+    let failure = FailedUpdate::of(service, &tables).and_then(|update| update.cause);
     reply::ok(&[
+        ("Update failure", failure.unwrap_or_default()),
         ("Constraints", task.placement.constraints.join(", ")),
         ("Mounts", mounts.join(", ")),
         ("Limits", resources_text(resources.limit_nano_cpus, resources.limit_memory_bytes)),

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use swarmnet_model::diagnostics::failed_update::FailedUpdate;
 use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::rules::task_counts::TaskCounts;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{
-    DesiredState, Node, NodeId, NodeState, PublishMode, Role, Service, ServiceId, ServiceMode,
-    Tables, Task, TaskState, Timestamp,
+    DesiredState, Node, NodeId, NodeReason, NodeState, PublishMode, Role, Service, ServiceId,
+    ServiceMode, Tables, Task, TaskState, Timestamp,
 };
 
 use crate::control_plane::RaftView;
@@ -54,6 +55,8 @@ struct NodeRow {
     leader: bool,
     address: String,
     state: &'static str,
+    /// True if the node was ready under the previous leader, and has no session with this one yet.
+    connecting: bool,
     availability: &'static str,
     message: String,
     engine: String,
@@ -81,6 +84,9 @@ struct Update {
     state: &'static str,
     message: String,
     started: String,
+    completed: Option<String>,
+    /// True if the update is paused, or was rolled back after the failure of a task.
+    failed: bool,
 }
 
 #[derive(Serialize)]
@@ -150,6 +156,7 @@ fn node_row(node: &Node, raft: &RaftView) -> NodeRow {
             NodeState::Disconnected => "disconnected",
             NodeState::Unknown => "unknown",
         },
+        connecting: node.status.reason == Some(NodeReason::Awaited),
         availability: node.spec.availability.as_str(),
         message: node.status.message.clone(),
         engine: engine.unwrap_or_default(),
@@ -183,6 +190,8 @@ fn service_row(service: &Service, tables: &Tables) -> ServiceRow {
             state: update.state.as_str(),
             message: update.message.clone(),
             started: update.started_at.to_string(),
+            completed: update.completed_at.map(|time| time.to_string()),
+            failed: FailedUpdate::of(service, tables).is_some_and(|failed| failed.cause.is_some()),
         }),
     }
 }
@@ -214,13 +223,12 @@ fn tasks(tables: &Tables) -> (Vec<TaskRow>, usize) {
     for task in all() {
         let place = place(task);
         let is_job = task.job_iteration.is_some();
-        let failed = matches!(task.status.state, TaskState::Failed | TaskState::Rejected);
         let is_slot_over = !wanted.contains(&place) && task.desired_state != DesiredState::Remove;
         if !task.status.state.is_terminal() {
             shown.push(task);
         } else if is_job
             || is_slot_over
-            || failed && wanted.contains(&place) && !served.contains(&place)
+            || has_failed(task) && wanted.contains(&place) && !served.contains(&place)
         {
             let known = newest.entry(place).or_insert(task);
             if known.logical_time() < task.logical_time() {
@@ -228,16 +236,33 @@ fn tasks(tables: &Tables) -> (Vec<TaskRow>, usize) {
             }
         }
     }
+    // A rejected task ends at once, so its slot has no live task for most of the time.
+    let short_services: BTreeSet<_> = tables
+        .kept_services()
+        .filter(|service| lacks_tasks(service, tables))
+        .map(|service| &service.id)
+        .collect();
     newest.retain(|place, task| {
         task.job_iteration.is_some()
             || wanted.contains(place)
             || task.status.state == TaskState::Complete
+            || has_failed(task) && short_services.contains(&task.service_id)
     });
     shown.extend(newest.into_values());
     shown.sort_by_cached_key(|task| tables.serves(task));
     let hidden = shown.len().saturating_sub(TASKS_MAX);
     shown.truncate(TASKS_MAX);
     (shown.into_iter().map(|task| task_row(task, tables)).collect(), hidden)
+}
+
+fn has_failed(task: &Task) -> bool {
+    matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
+}
+
+/// A global service desires no task once it has given up all of them.
+fn lacks_tasks(service: &Service, tables: &Tables) -> bool {
+    let counts = TaskCounts::of(service, tables);
+    counts.running < counts.desired.max(1)
 }
 
 fn task_row(task: &Task, tables: &Tables) -> TaskRow {

@@ -1,15 +1,17 @@
 //! Traffic since the last sample, from the counters of all nodes.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::iter;
-use swarmnet_model::diagnostics::flows::{Flow, Verdict};
+use swarmnet_model::diagnostics::flows::{Flow, FlowId, Verdict};
 use swarmnet_model::diagnostics::open_connections::OpenConnections;
 use swarmnet_model::diagnostics::query::{Question, Traffic};
-use swarmnet_model::{NodeId, NodeState, Tables};
+use swarmnet_model::policy::protection::{Protection, ServicePolicy, by_network};
+use swarmnet_model::{NodeId, NodeState, Service, Tables};
 use tokio::time::{Instant, timeout};
 
 use super::cache::LastTraffic;
@@ -57,19 +59,36 @@ fn pause(tables: &Tables) -> Duration {
 
 /// Returns the newest denied and audited calls. Flows are larger than the traffic, so they are read less often.
 pub(super) async fn denied(app: &App, tables: &Tables) -> Vec<Flow> {
+    if !tables.cluster.as_ref().is_some_and(|cluster| cluster.uses_policy) {
+        return Vec::new();
+    }
     let (taken_at, calls) = &mut *app.web_ui_cache.denied.lock().await;
-    let is_due = taken_at.is_none_or(|at| at.elapsed() > pause(tables) * 2);
-    if is_due && tables.cluster.as_ref().is_some_and(|it| it.uses_policy) {
+    if taken_at.is_none_or(|at| at.elapsed() > pause(tables) * 2) {
         let mut flows = collect(app, tables).await;
         flows
             .flows
             .retain(|it| it.id.verdict != Verdict::Allowed && it.seconds_ago < DENIED_SECONDS);
         (*taken_at, *calls) = (Some(Instant::now()), flows.by_name());
+        let services: BTreeMap<_, _> =
+            tables.kept_services().map(|service| (service.spec.name.as_str(), service)).collect();
+        calls.retain(|call| !is_unrestricted(&call.id, &services, tables));
         calls.sort_by_key(|it| it.seconds_ago);
         calls.truncate(DENIED_MAX);
         calls.sort_by(|a, b| a.id.cmp(&b.id));
     }
     calls.clone()
+}
+
+/// True for a call from a service to a service or an outside address, to which no policy applies any more.
+fn is_unrestricted(call: &FlowId, services: &BTreeMap<&str, &Service>, tables: &Tables) -> bool {
+    let Some(caller) = services.get(call.caller.as_str()) else { return false };
+    let is_callee_open = match services.get(call.callee.as_str()) {
+        Some(callee) => {
+            by_network(&callee.spec, tables).all(|(_, protection)| protection == Protection::Open)
+        }
+        None => !call.callee.starts_with("container/") && !call.callee.starts_with('#'),
+    };
+    is_callee_open && ServicePolicy::of(&caller.spec, tables).egress == Protection::Open
 }
 
 /// Returns the pairs of services with the largest part of retransmissions, and then the slowest.

@@ -1,10 +1,10 @@
 //! Pure: limits the wrong passwords of each client of the web UI.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-const FAILURES_MAX: u32 = 10;
+const FAILURES_MAX: usize = 10;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Clients that are counted separately. Further ones share a count.
 const CLIENTS_MAX: usize = 4_096;
@@ -12,21 +12,23 @@ const FURTHER_CLIENTS: IpAddr = IpAddr::V6(Ipv6Addr::from_bits(u128::MAX));
 /// An IPv6 client usually has a whole /64.
 const IPV6_NETWORK: u128 = u128::MAX << 64;
 
-/// Start of each client's window, and its failures since.
+/// Start of each client's window, and the hashes of its wrong passwords since. An open page that repeats an old
+/// password guesses nothing, and must not lock out the new one.
 #[derive(Default)]
-pub(super) struct WrongPasswords(BTreeMap<IpAddr, (Instant, u32)>);
+pub(super) struct WrongPasswords(BTreeMap<IpAddr, (Instant, BTreeSet<u64>)>);
 
 impl WrongPasswords {
-    /// Counts an attempt. Returns false if the client has to wait, and must not learn whether it was right.
-    pub(super) fn admit(&mut self, client: IpAddr, is_right: bool, now: Instant) -> bool {
+    /// Counts an attempt; `wrong` is the hash of a wrong password. Returns false if the client has to wait, and
+    /// must not learn whether it was right.
+    pub(super) fn admit(&mut self, client: IpAddr, wrong: Option<u64>, now: Instant) -> bool {
         self.0.retain(|_, (start, _)| now.duration_since(*start) < WINDOW);
         let key = self.key_of(client);
-        if self.0.get(&key).is_some_and(|(_, failures)| *failures >= FAILURES_MAX) {
+        if self.0.get(&key).is_some_and(|(_, failures)| failures.len() >= FAILURES_MAX) {
             return false;
         }
-        if !is_right {
-            let (_, failures) = self.0.entry(key).or_insert((now, 0));
-            *failures += 1;
+        if let Some(hash) = wrong {
+            let (_, failures) = self.0.entry(key).or_insert((now, BTreeSet::new()));
+            failures.insert(hash);
         }
         true
     }
@@ -49,12 +51,23 @@ mod tests {
         let now = Instant::now();
         let mut attempts = WrongPasswords::default();
         let mut admit =
-            |client: &str, is_right, now| attempts.admit(client.parse().unwrap(), is_right, now);
-        for host in 0..FAILURES_MAX {
-            assert!(admit(&format!("2001:db8::{host}"), false, now));
+            |client: &str, wrong, now| attempts.admit(client.parse().unwrap(), wrong, now);
+        for guess in (0..).take(FAILURES_MAX) {
+            assert!(admit(&format!("2001:db8::{guess}"), Some(guess), now));
         }
-        assert!(!admit("2001:db8::ff", true, now));
-        assert!(admit("2001:db8:1::1", true, now));
-        assert!(admit("2001:db8::ff", true, now + WINDOW));
+        assert!(!admit("2001:db8::ff", None, now));
+        assert!(admit("2001:db8:1::1", None, now));
+        assert!(admit("2001:db8::ff", None, now + WINDOW));
+    }
+
+    #[test]
+    fn a_repeated_old_password_does_not_lock_out_the_new_one() {
+        let now = Instant::now();
+        let client = IpAddr::from([10, 0, 0, 1]);
+        let mut attempts = WrongPasswords::default();
+        for _ in 0..FAILURES_MAX * 2 {
+            assert!(attempts.admit(client, Some(7), now));
+        }
+        assert!(attempts.admit(client, None, now));
     }
 }
