@@ -3,7 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::abi::{FLOW_CALLER, FLOW_SHARE, FlowKey, FlowStat, TOTAL_EVICTED};
+use crate::abi::{
+    FLOW_CALLER, FLOW_CLIENT, FLOW_CLIENT_SHARE, FLOW_CLIENTS_MAX, FLOW_SHARE, FlowKey, FlowStat,
+    TOTAL_EVICTED,
+};
 use crate::conntrack::now_s;
 use crate::map::{FlowShares, FlowStats, FlowTotals, MapError, Maps};
 
@@ -14,15 +17,31 @@ struct Eviction {
     shares: BTreeMap<u64, u32>,
 }
 
-/// Keeps the newest entries, up to three quarters of the table and of each caller's share.
+/// Returns the shares that an entry uses: their keys in map `flow_shares`, and their sizes.
+fn shares_of(key: &FlowKey) -> Vec<(u64, u32)> {
+    let owner = key.caller.wrapping_add(key.side.into());
+    if key.side == FLOW_CLIENT {
+        vec![(owner, FLOW_CLIENT_SHARE), (FLOW_CLIENT.into(), FLOW_CLIENTS_MAX)]
+    } else {
+        vec![(owner, FLOW_SHARE)]
+    }
+}
+
+/// Keeps the newest entries, up to three quarters of the table and of each share.
 fn plan(stats: &BTreeMap<FlowKey, FlowStat>, capacity: u32) -> Eviction {
     let mut entries: Vec<_> = stats.iter().collect();
     entries.sort_by_key(|(_, stat)| Reverse(stat.of.iter().map(|count| count.seen).max()));
     let (mut eviction, mut room) = (Eviction::default(), capacity / 4 * 3);
     for (key, _) in entries {
-        let used = eviction.shares.entry(key.caller.wrapping_add(key.side.into())).or_default();
-        if room > 0 && *used < FLOW_SHARE / 4 * 3 {
-            (*used, room) = (*used + 1, room - 1);
+        let shares = shares_of(key);
+        let has_room = |(owner, size): &(u64, u32)| {
+            eviction.shares.get(owner).is_none_or(|used| *used < size / 4 * 3)
+        };
+        if room > 0 && shares.iter().all(has_room) {
+            room -= 1;
+            for (owner, _) in shares {
+                *eviction.shares.entry(owner).or_default() += 1;
+            }
         } else {
             eviction.keys.push(*key);
         }
@@ -37,7 +56,8 @@ fn plan(stats: &BTreeMap<FlowKey, FlowStat>, capacity: u32) -> Eviction {
 pub fn make_room(maps: &Maps) -> Result<(), MapError> {
     let stats = maps.entries::<FlowStats>()?;
     let Eviction { keys, shares } = plan(&stats, maps.capacity::<FlowStats>());
-    let shown = keys.iter().filter(|key| key.side != FLOW_CALLER);
+    // The connections of a client stay in the sum of all clients.
+    let shown = keys.iter().filter(|key| ![FLOW_CALLER, FLOW_CLIENT].contains(&key.side));
     let lost: u64 = shown.flat_map(|key| stats[key].of).map(|count| count.connections).sum();
     if lost > 0 {
         let before = maps.get::<FlowTotals>(&TOTAL_EVICTED)?.unwrap_or_default();
@@ -48,7 +68,7 @@ pub fn make_room(maps: &Maps) -> Result<(), MapError> {
     }
     for (owner, counted) in maps.entries::<FlowShares>()? {
         match shares.get(&owner) {
-            None | Some(0) => maps.delete::<FlowShares>(&owner).map(drop)?,
+            None => maps.delete::<FlowShares>(&owner).map(drop)?,
             Some(used) if *used != counted => maps.set::<FlowShares>(&owner, used)?,
             Some(_) => {}
         }

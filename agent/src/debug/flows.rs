@@ -1,16 +1,15 @@
 //! Flow counters of this node, by name.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use swarmnet_ebpf::abi::{TOTAL_EVICTED, TOTAL_UNCOUNTED};
 use swarmnet_ebpf::map::{FlowTotals, MapId};
-use swarmnet_model::diagnostics::flows::{Flow, NodeFlows, Verdict};
-use swarmnet_model::view::assigned;
+use swarmnet_model::diagnostics::flows::{NodeFlows, mark_open};
 
 use super::DebugError;
 use super::evidence::Evidence;
 use crate::dataplane::diagnostics::flows;
+use crate::dataplane::policy::identity::Names;
 use crate::netlink::sock_diag::{SockDiag, in_sandbox};
 
 /// Returns the flows since the node joined or was last booted.
@@ -18,49 +17,39 @@ use crate::netlink::sock_diag::{SockDiag, in_sandbox};
 /// # Errors
 /// `Maps` if a map cannot be read.
 pub(super) fn of(evidence: &Evidence) -> Result<NodeFlows, DebugError> {
-    let NodeFlows { flows, own_names, .. } = flows::read(&evidence.maps, &evidence.view)?;
+    let counted = flows::read(&evidence.maps, &evidence.view)?;
     // An upgrade pins the same counters anew.
-    let oldest = flows.iter().map(|flow| u64::from(flow.seconds_ago)).max();
+    let oldest = counted.flows.iter().map(|flow| u64::from(flow.seconds_ago)).max();
     let pinned = evidence.pins.map(MapId::FlowStats).metadata().and_then(|it| it.modified());
     let age = pinned.ok().and_then(|at| at.elapsed().ok()).map(|it| it.as_secs());
     Ok(NodeFlows {
         counted_seconds: age.max(oldest),
-        flows,
         lost: total(evidence, TOTAL_UNCOUNTED)? + total(evidence, TOTAL_EVICTED)?,
-        own_names,
+        ..counted
     })
 }
 
-/// Returns the same flows, in which egress with an open TCP connection counts as seen now.
-pub(super) fn with_open_egress(evidence: &Evidence) -> Result<NodeFlows, DebugError> {
+/// Returns the same flows, in which egress and clients with an open TCP connection count as seen now.
+pub(super) fn with_open_connections(evidence: &Evidence) -> Result<NodeFlows, DebugError> {
     let mut counted = of(evidence)?;
-    let is_egress = |flow: &Flow| {
-        flow.id.verdict != Verdict::Denied && flow.id.callee.parse::<IpAddr>().is_ok()
-    };
-    let callers: BTreeSet<_> =
-        counted.flows.iter().filter(|flow| is_egress(flow)).map(|flow| &flow.id.caller).collect();
+    let egress = counted.flows.iter().filter(|flow| flow.id.is_egress());
+    let mut names: BTreeSet<_> = egress.map(|flow| &flow.id.caller).collect();
+    names.extend(counted.clients.iter().map(|flow| &flow.id.callee));
     let mut open = BTreeSet::new();
     for (_, endpoint) in evidence.journal.joined().filter(|(_, endpoint)| endpoint.is_gateway()) {
-        let service =
-            assigned(&evidence.view, &endpoint.task).map(|assigned| &assigned.task.service_name);
-        let Some(service) = service.filter(|service| callers.contains(service)) else { continue };
+        let own = Names::of_own(&evidence.view, &endpoint.task).map(|own| own.name);
+        let Some(own) = own.filter(|own| names.contains(own)) else { continue };
         for connection in in_sandbox(endpoint.sandbox.as_deref(), SockDiag::tcp_connections)
             .map_err(DebugError::Run)?
         {
-            open.insert((
-                service.clone(),
-                connection.peer.ip().to_canonical().to_string(),
-                connection.peer.port(),
-            ));
+            // Either end may be the caller; the wrong direction matches no flow.
+            let peer = connection.peer.ip().to_canonical().to_string();
+            open.insert((own.clone(), peer.clone(), connection.peer.port()));
+            open.insert((peer, own.clone(), connection.local.port()));
         }
     }
-    for flow in &mut counted.flows {
-        if is_egress(flow)
-            && open.contains(&(flow.id.caller.clone(), flow.id.callee.clone(), flow.id.port))
-        {
-            flow.seconds_ago = 0;
-        }
-    }
+    mark_open(&mut counted.flows, &open);
+    mark_open(&mut counted.clients, &open);
     Ok(counted)
 }
 

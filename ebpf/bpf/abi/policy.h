@@ -24,6 +24,8 @@ enum flow_side {
 	FLOW_CALLEE = 0, /* the endpoint of this node is called */
 	FLOW_CALLER = 1, /* it calls another endpoint */
 	FLOW_EGRESS = 2, /* it calls an address outside */
+	FLOW_CLIENT = 3, /* one client calls its published port */
+	FLOW_ALL_CLIENTS = 4, /* sum of all clients of that port, also of those without an entry */
 };
 
 enum flow_verdict {
@@ -40,6 +42,8 @@ enum flow_total { /* indexes of `flow_totals`, after the first three verdicts */
 
 enum flow_limit {
 	FLOW_SHARE = 2048, /* entries of `flow_stats` for one caller and side */
+	FLOW_CLIENT_SHARE = 256, /* the same for the side FLOW_CLIENT */
+	FLOW_CLIENTS_MAX = 4096, /* entries of that side for all services; in `flow_shares`, their caller is 0 */
 };
 
 struct identity { /* hashes, the same on all nodes */
@@ -129,9 +133,9 @@ struct policy_open { /* established connection of an endpoint with a policy */
 SWN_SIZE(policy_open, 12);
 
 struct flow_key {
-	__u64 caller;
-	__u64 callee;      /* for egress, the DNS name or 0 */
-	struct addr6 addr; /* only for egress, as in egress_key */
+	__u64 caller;      /* for clients, the called service, whose share they use */
+	__u64 callee;      /* for egress, the DNS name or 0; for clients, 0 */
+	struct addr6 addr; /* only for egress and FLOW_CLIENT, as in egress_key */
 	__be16 port;
 	__u8 proto;
 	__u8 side; /* enum flow_side */

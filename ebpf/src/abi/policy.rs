@@ -11,10 +11,12 @@ abi_enums! {
     "policy_mark" as u32 { POLICY_HAS_STATE = 1 << 15, POLICY_HAS_TIMEOUT = 1 << 30, }
     "policy_peer" as u64 { PEER_INTERNET = 1, PEER_ANYBODY = 2, }
     "policy_limit" as u8 { POLICY_OF_NODES = 1, PORT_SHIFT_STEP = 4, RESOLVED_PEERS = 8, }
-    "flow_side" as u8 { FLOW_CALLEE = 0, FLOW_CALLER = 1, FLOW_EGRESS = 2, }
+    "flow_side" as u8 {
+        FLOW_CALLEE = 0, FLOW_CALLER = 1, FLOW_EGRESS = 2, FLOW_CLIENT = 3, FLOW_ALL_CLIENTS = 4,
+    }
     "flow_verdict" as u32 { FLOW_ALLOWED = 0, FLOW_AUDITED = 1, FLOW_DENIED = 2, FLOW_UNKNOWN = 3, }
     "flow_total" as u32 { TOTAL_UNCOUNTED = 3, TOTAL_EVICTED = 4, }
-    "flow_limit" as u32 { FLOW_SHARE = 2048, }
+    "flow_limit" as u32 { FLOW_SHARE = 2048, FLOW_CLIENT_SHARE = 256, FLOW_CLIENTS_MAX = 4096, }
 }
 
 abi_structs! {
@@ -127,17 +129,17 @@ abi_structs! {
     }
     /// Key of map `flow_stats`.
     FlowKey = "flow_key" {
-        /// Name of the caller.
+        /// Name of the caller; for clients, that of the called service, whose share they use.
         caller: u64,
-        /// Name of the callee; for egress, the DNS name or 0.
+        /// Name of the callee; for egress, the DNS name or 0; for clients, 0.
         callee: u64,
-        /// Destination of egress, as in [`EgressKey`].
+        /// Destination of egress, or address of a client, as in [`EgressKey`].
         addr: Be128,
         /// Called port.
         port: Be16,
         /// Protocol.
         proto: u8,
-        /// `FLOW_CALLEE`, `FLOW_CALLER` or `FLOW_EGRESS`.
+        /// `FLOW_CALLEE`, `FLOW_CALLER`, `FLOW_EGRESS`, `FLOW_CLIENT` or `FLOW_ALL_CLIENTS`.
         side: u8,
         /// Zero.
         pad: u32,

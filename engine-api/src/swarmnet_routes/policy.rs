@@ -41,8 +41,15 @@ struct SuggestRequest {
 pub(crate) async fn flows(x: Exchange) -> Answer {
     // Without a leader, this node still has its own flows.
     let tables = x.app.tables().await.or_else(|error| x.app.control.known_tables().ok_or(error))?;
-    let (counted, open) = tokio::join!(collect(&x.app, &tables), open_connections(&x.app, &tables));
-    reply::ok(&Flows { open, ..counted })
+    let ((mut sum, silent), open) =
+        tokio::join!(sum_nodes(&x.app, &tables), open_connections(&x.app, &tables));
+    sum.include_clients();
+    let mut flows = sum.finish(silent);
+    flows.add_open(open);
+    for service in tables.kept_services() {
+        flows.names.insert(service.spec.name.clone());
+    }
+    reply::ok(&flows)
 }
 
 pub(crate) async fn list(x: Exchange) -> Answer {
@@ -82,14 +89,20 @@ pub(crate) async fn suggest(mut x: Exchange) -> Answer {
     })?;
     let mut flows = collect(&x.app, &tables).await;
     if let Some(seconds) = since_seconds {
-        flows.open = open_connections(&x.app, &tables).await;
+        flows.add_open(open_connections(&x.app, &tables).await);
         flows.keep_recent(seconds);
     }
     reply::ok(&stack.suggest(&flows))
 }
 
-/// Sums the flows of all nodes, and names the nodes that are down or do not answer.
+/// Returns the flows of all nodes, without the clients of published ports.
 pub(crate) async fn collect(app: &App, tables: &Tables) -> Flows {
+    let (sum, silent) = sum_nodes(app, tables).await;
+    sum.finish(silent)
+}
+
+/// Sums the flows of all nodes, and names the nodes that are down or do not answer.
+async fn sum_nodes(app: &App, tables: &Tables) -> (FlowSum, Vec<String>) {
     let nodes = tables.nodes.values().cloned().collect();
     let mut answers = ask_each::<NodeFlows>(app, nodes, &Question::Flows);
     let (mut sum, mut silent) = (FlowSum::default(), Vec::new());
@@ -99,7 +112,7 @@ pub(crate) async fn collect(app: &App, tables: &Tables) -> Flows {
             None => silent.push(host),
         }
     }
-    sum.finish(silent)
+    (sum, silent)
 }
 
 /// Sums the open connections of the nodes that answer.

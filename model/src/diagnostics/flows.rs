@@ -1,6 +1,7 @@
 //! Pure: counted connections by caller, callee, port and verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +10,8 @@ use crate::limits::FLOWS_MAX;
 
 /// Callee of DNS queries: the address in a task's `resolv.conf`.
 pub const RESOLVER: &str = "169.254.77.53";
+/// Caller of the sum of a published port's clients that are not listed by address.
+pub const OTHER_CLIENTS: &str = "clients/other";
 /// Longest name in a flow; only a broken node sends longer ones.
 const TEXT_BYTES_MAX: usize = 300;
 
@@ -37,7 +40,8 @@ impl Verdict {
 /// Subject of a counter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FlowId {
-    /// Service, `container/NAME`, or `#` and the hash of a name that is not known any more.
+    /// Service, `container/NAME`, or `#` and the hash of a name that is not known any more. For a published port,
+    /// the address of a client, or [`OTHER_CLIENTS`].
     pub caller: String,
     /// As the caller, or an address outside.
     pub callee: String,
@@ -62,6 +66,22 @@ impl FlowId {
     /// True for a DNS query that the policy does not allow.
     pub fn is_lookup(&self) -> bool {
         self.callee == RESOLVER
+    }
+
+    /// True for a call of an address outside the swarm.
+    pub fn is_egress(&self) -> bool {
+        self.callee.parse::<IpAddr>().is_ok()
+    }
+
+    /// True for calls of a published port.
+    pub fn is_of_clients(&self) -> bool {
+        self.caller == OTHER_CLIENTS || self.caller.parse::<IpAddr>().is_ok()
+    }
+
+    /// Returns caller, callee and port of a flow that can have open connections.
+    pub fn tcp_call(&self) -> Option<(&String, &String, u16)> {
+        let call = (&self.caller, &self.callee, self.port);
+        (self.protocol == "tcp" && self.verdict != Verdict::Denied).then_some(call)
     }
 
     /// Returns the callee for people: by its DNS name, if it has one.
@@ -93,10 +113,45 @@ pub struct Flow {
     pub seconds_ago: u32,
 }
 
+impl Flow {
+    /// Adds the counts of another flow.
+    pub fn absorb(&mut self, other: &Self) {
+        self.connections = self.connections.saturating_add(other.connections);
+        self.refused = self.refused.saturating_add(other.refused);
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        self.seconds_ago = self.seconds_ago.min(other.seconds_ago);
+    }
+}
+
+/// Marks the flows of the `open` calls as seen now, however idle their connections are. Of a call with several
+/// verdicts, only the last one is in force.
+pub fn mark_open(flows: &mut [Flow], open: &BTreeSet<(String, String, u16)>) {
+    let call_of = |id: &FlowId| {
+        let (caller, callee, port) = id.tcp_call()?;
+        let call = open.get(&(caller.clone(), callee.clone(), port))?;
+        Some((call, id.name.clone()))
+    };
+    let mut last = BTreeMap::new();
+    for flow in flows.iter() {
+        if let Some(call) = call_of(&flow.id) {
+            let seconds_ago = last.entry(call).or_insert(u32::MAX);
+            *seconds_ago = flow.seconds_ago.min(*seconds_ago);
+        }
+    }
+    for flow in flows {
+        if call_of(&flow.id).is_some_and(|call| last.get(&call) == Some(&flow.seconds_ago)) {
+            flow.seconds_ago = 0;
+        }
+    }
+}
+
 /// Flows that a node has counted: calls of its endpoints, and their egress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFlows {
     pub flows: Vec<Flow>,
+    /// Calls of published ports. They are apart from the other flows, because no policy applies to them.
+    #[serde(default)]
+    pub clients: Vec<Flow>,
     /// Connections that are in no flow, for lack of room.
     pub lost: u64,
     /// Names of the node's present and former endpoints, by the hashes that other nodes show.
@@ -118,19 +173,22 @@ pub struct Flows {
     pub counted_seconds: BTreeMap<String, Option<u64>>,
     #[serde(default)]
     pub open: Vec<OpenConnections>,
+    /// Names of the services and containers that a filter may name, also those without flows.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub names: BTreeSet<String>,
 }
 
 impl Flows {
-    /// Keeps the flows that were counted within this time, or have an open connection.
+    /// Adds the open connections on overlays, whose flows then count as seen now.
+    pub fn add_open(&mut self, open: Vec<OpenConnections>) {
+        let calls = open.iter().map(|pair| (pair.caller.clone(), pair.callee.clone(), pair.port));
+        mark_open(&mut self.flows, &calls.collect());
+        self.open = open;
+    }
+
+    /// Keeps the flows that were seen within this time.
     pub fn keep_recent(&mut self, seconds: u64) {
-        let open: BTreeSet<_> =
-            self.open.iter().map(|open| (&open.caller, &open.callee, open.port)).collect();
-        self.flows.retain(|flow| {
-            let id = &flow.id;
-            let is_open =
-                id.verdict != Verdict::Denied && open.contains(&(&id.caller, &id.callee, id.port));
-            is_open || u64::from(flow.seconds_ago) <= seconds
-        });
+        self.flows.retain(|flow| u64::from(flow.seconds_ago) <= seconds);
     }
 
     /// Returns the flows with DNS names in place of their addresses, of which a name may have thousands.
@@ -148,6 +206,7 @@ impl Flows {
 #[derive(Debug, Default)]
 pub struct FlowSum {
     flows: BTreeMap<FlowId, Flow>,
+    clients: Vec<Flow>,
     names: BTreeMap<String, String>,
     counted_seconds: BTreeMap<String, Option<u64>>,
     lost: u64,
@@ -163,14 +222,19 @@ impl FlowSum {
         self.names.extend(names.take(FLOWS_MAX - self.names.len()));
         self.lost = self.lost.saturating_add(node.lost);
         node.flows.into_iter().for_each(|flow| self.add_flow(flow));
+        self.clients.extend(node.clients.into_iter().take(FLOWS_MAX - self.clients.len()));
+    }
+
+    /// Adds the clients of published ports, which are left out otherwise. As they come last, they displace no flow.
+    pub fn include_clients(&mut self) {
+        for flow in std::mem::take(&mut self.clients) {
+            self.add_flow(flow);
+        }
     }
 
     fn add_flow(&mut self, flow: Flow) {
         if let Some(sum) = self.flows.get_mut(&flow.id) {
-            sum.connections = sum.connections.saturating_add(flow.connections);
-            sum.refused = sum.refused.saturating_add(flow.refused);
-            sum.bytes = sum.bytes.saturating_add(flow.bytes);
-            sum.seconds_ago = sum.seconds_ago.min(flow.seconds_ago);
+            sum.absorb(&flow);
         } else if self.flows.len() < FLOWS_MAX && flow.id.is_printable() {
             self.flows.insert(flow.id.clone(), flow);
         } else {
@@ -192,6 +256,7 @@ impl FlowSum {
             silent,
             counted_seconds: self.counted_seconds,
             open: Vec::new(),
+            names: self.names.into_values().collect(),
         }
     }
 }
@@ -200,4 +265,48 @@ impl FlowSum {
 fn is_word(text: &str) -> bool {
     text.len() <= TEXT_BYTES_MAX
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "_.-/:#".contains(c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn flow(caller: &str, protocol: &str, verdict: Verdict, seconds_ago: u32) -> Flow {
+        let id = FlowId {
+            caller: caller.into(),
+            callee: "db".into(),
+            name: None,
+            port: 53,
+            protocol: protocol.into(),
+            verdict,
+        };
+        Flow { id, connections: 1, refused: 0, bytes: 0, seconds_ago }
+    }
+
+    #[test]
+    fn an_open_connection_renews_only_the_last_verdict_of_its_call() {
+        let mut flows = [
+            flow("app", "tcp", Verdict::Allowed, 100),
+            flow("app", "tcp", Verdict::Audited, 200),
+            flow("app", "tcp", Verdict::Denied, 50),
+            flow("app", "udp", Verdict::Allowed, 100),
+            flow("other", "tcp", Verdict::Allowed, 100),
+        ];
+        mark_open(&mut flows, &[("app".to_owned(), "db".to_owned(), 53)].into());
+        assert_eq!(flows.map(|flow| flow.seconds_ago), [0, 200, 50, 100, 100]);
+    }
+
+    #[test]
+    fn clients_are_in_a_sum_only_on_request() {
+        let sum = || {
+            let clients = vec![flow("192.0.2.1", "tcp", Verdict::Allowed, 0)];
+            let mut sum = FlowSum::default();
+            sum.add("n1".into(), NodeFlows { clients, ..NodeFlows::default() });
+            sum
+        };
+        assert!(sum().finish(Vec::new()).flows.is_empty());
+        let mut with_clients = sum();
+        with_clients.include_clients();
+        assert_eq!(with_clients.finish(Vec::new()).flows.len(), 1);
+    }
 }

@@ -1,11 +1,13 @@
 //! `swarmnet flows`.
 
+use std::net::IpAddr;
 use std::thread::sleep;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use swarmnet_diagnostics::text::flows::{Filter, FlowTable, select};
 use swarmnet_diagnostics::text::untrusted::plain;
-use swarmnet_model::diagnostics::flows::Flows;
+use swarmnet_model::diagnostics::flows::{Flows, OTHER_CLIENTS};
 use swarmnet_model::name::short_list;
 
 use super::api::ask;
@@ -25,6 +27,15 @@ pub(super) fn run(args: &SwarmFlowsArgs) -> anyhow::Result<()> {
     loop {
         let now: Flows = ask(&args.query.daemon.socket, "GET /swarm/flows", &[])?;
         let shown = select(&filter, before.as_ref(), &now);
+        if before.is_none() {
+            filter.check(&now).map_err(|error| anyhow!("{}", plain(&error)))?;
+            let is_client = args.from.as_ref().is_some_and(|from| from.parse::<IpAddr>().is_ok());
+            if is_client && now.flows.iter().any(|flow| flow.id.caller == OTHER_CLIENTS) {
+                eprintln!(
+                    "! some clients are only counted as a sum: see `swarmnet flows --from {OTHER_CLIENTS}`"
+                );
+            }
+        }
         if before.is_none_or(|before| before.silent != now.silent)
             || !shown.flows.is_empty()
             || shown.lost > 0

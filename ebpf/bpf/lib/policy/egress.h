@@ -3,6 +3,7 @@
 #ifndef SWN_EGRESS_H
 #define SWN_EGRESS_H
 
+#include "lib/count.h"
 #include "lib/policy/reject.h"
 #include "lib/policy/rules.h"
 
@@ -80,22 +81,61 @@ CHECKED_ONCE int allows_name(const struct egress_key *called, __u64 caller, __u6
 	return 0;
 }
 
-CHECKED_ONCE int count_egress(const struct egress *e, __u64 caller, __u64 verdict)
+/* Returns the key of the counters for a destination, in a scratch buffer. */
+static __always_inline struct flow_key *egress_flow_key(const struct egress_key *called, __u64 caller)
 {
 	struct flow_key *key = SCRATCH(SCRATCH_LEAF, struct flow_key);
 	struct resolved *names;
 
-	if (!e || !key)
+	if (!key)
 		return 0;
-	names = find_resolved(&e->key, caller);
+	names = find_resolved(called, caller);
 	key->caller = caller;
 	key->callee = names ? names->name : 0;
-	key->addr = e->key.addr;
-	key->port = e->key.port;
-	key->proto = e->key.proto;
+	key->addr = called->addr;
+	key->port = called->port;
+	key->proto = called->proto;
 	key->side = FLOW_EGRESS;
 	key->pad = 0;
-	return count_sample(key, verdict, &e->sample);
+	return key;
+}
+
+CHECKED_ONCE int count_egress(const struct egress *e, __u64 caller, __u64 verdict)
+{
+	struct flow_key *key = e ? egress_flow_key(&e->key, caller) : 0;
+
+	return key ? count_sample(key, verdict, &e->sample) : 0;
+}
+
+/* Adds received bytes to a flow, under its last verdict. A packet without a flow is no reply. */
+CHECKED_ONCE int add_egress_reply(const struct egress_key *called, __u32 ifindex, __u32 bytes)
+{
+	__u64 caller = name_behind_gateway(ifindex);
+	struct flow_key *key = called && caller ? egress_flow_key(called, caller) : 0;
+	struct flow_stat *stat = key ? table_lookup(flow_stats, key) : 0;
+
+	if (!stat || is_traced())
+		return 0;
+	if (stat->of[FLOW_AUDITED].seen > stat->of[FLOW_ALLOWED].seen)
+		__sync_fetch_and_add(&stat->of[FLOW_AUDITED].bytes, bytes);
+	else
+		__sync_fetch_and_add(&stat->of[FLOW_ALLOWED].bytes, bytes);
+	return 0;
+}
+
+/* Counts a frame that the host's stack sends to a task. Only a sample is parsed. */
+static __always_inline void count_egress_reply(struct __sk_buff *skb, __u32 ifindex)
+{
+	__u32 bytes = sampled_bytes(skb->len, sample_random(), 0);
+	struct egress_key called = {};
+	struct pkt p = {};
+
+	if (!bytes || skb->protocol != bpf_htons(ETH_P_IP) || parse(skb, &p) || p.err || p.frag == FRAG_LATER)
+		return;
+	called.port = called_port(p.proto, p.sport);
+	called.proto = p.proto;
+	called.addr = (struct addr6){ { 0, 0, bpf_htonl(0xffff), p.src } };
+	add_egress_reply(&called, ifindex, bytes);
 }
 
 static __always_inline int allows_egress(const struct egress_key *called, __u64 caller, __u64 policy)
@@ -134,9 +174,10 @@ static __noinline int enforce_egress(struct __sk_buff *skb, __u32 endpoint_index
 
 	if (!own)
 		return FLOW_UNKNOWN;
-	e.sample.refuses = 0;
-	e.sample.opens = may_open(p, own->identity.task, p->odst);
-	e.sample.bytes = p->err || p->frag == FRAG_LATER ? 0 : sampled_bytes(skb, p->random, e.sample.opens);
+	e.sample = (struct sample){ .opens = may_open(p, own->identity.task, p->odst) };
+	weigh_sample(&e.sample, p, skb->len, FLOW_EGRESS, own->identity.task ^ p->odst);
+	if (p->err || p->frag == FRAG_LATER)
+		e.sample.bytes = 0;
 	if (!(own->policy | e.sample.bytes | e.sample.opens))
 		return 0;
 	e.key = (struct egress_key){

@@ -134,7 +134,7 @@ static __always_inline int enforce(struct __sk_buff *skb, struct pkt *p, struct 
 		return FLOW_UNKNOWN;
 	e->sample.opens = may_open(p, from->identity.task + 2 * to->identity.task + p->osrc, e->dst);
 	e->sample.refuses = p->tcp == (TCP_RST | TCP_ACK) ? is_refusal(skb, p->l4) : 0;
-	e->sample.bytes = sampled_bytes(skb, p->random, e->sample.opens | e->sample.refuses);
+	weigh_sample(&e->sample, p, skb->len, FLOW_CALLEE, (from->identity.task + to->identity.task) ^ p->osrc ^ e->dst);
 	/* Later segments need no tag: they belong to the connection of a tagged SYN. */
 	if (needs_tag && (p->proto != IPPROTO_TCP || e->sample.opens) && write_tag(skb, from->identity.task))
 		return FLOW_UNKNOWN;

@@ -11,6 +11,15 @@ static __always_inline struct ep_policy *policy_of(__u32 endpoint_index)
 	return bpf_map_lookup_elem(&ep_policies, &endpoint_index);
 }
 
+/* Returns the name of the service behind the host side of a gateway; 0 for other devices, or if it is not known. */
+static __always_inline __u64 name_behind_gateway(__u32 ifindex)
+{
+	struct iface *ifc = table_lookup(ifaces, &ifindex);
+	struct ep_policy *own = ifc && ifc->flags & IFACE_GW ? policy_of(ifc->endpoint_index) : 0;
+
+	return own ? own->identity.name : 0;
+}
+
 /* Reads the id of a policy once: the agent may change it at any moment. */
 static __always_inline __u64 policy_id(const struct ep_policy *own)
 {
