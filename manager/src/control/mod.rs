@@ -20,14 +20,15 @@ mod pushed_tags;
 pub(crate) mod service;
 mod subnet;
 mod subnet6;
+mod task;
 mod validate;
 mod volume;
 pub(crate) mod volume_consent;
 mod volume_pins;
 
 pub use attached::attached;
-#[cfg(test)]
-pub(crate) use call::changes_of;
+#[cfg(any(test, feature = "testing"))]
+pub use call::changes_of;
 pub use call::{call, lead};
 pub use migrate::import;
 pub use preview::preview;

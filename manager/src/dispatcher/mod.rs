@@ -16,10 +16,9 @@
 //! sessions.
 
 pub(crate) mod absences;
-pub mod assess;
-mod assess_routing;
 pub mod clones;
 pub mod connectivity;
+mod drains;
 mod encoded;
 mod files;
 pub mod health_checker;

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
-use swarmnet_model::diagnostics::health::Finding;
 use swarmnet_model::limits::{CONNECTIVITY_NODES_MAX, WITHDRAW_BOUND};
 use swarmnet_model::{
     CertificateCommand, Cluster, Feature, IdSource, NodeId, NodeReason, Role, Tables, TaskId,
@@ -22,11 +21,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::absences::{Absences, NodeProbe};
 use super::clones::{Admission, Clones, Holder};
+use super::drains::Drains;
 use super::encoded::PackedCache;
 use super::liveness::{self, SessionState};
 use super::session::{EncodedUpdate, Session};
 use super::witnesses::Witnesses;
 use crate::discovery::views::NodeViews;
+use crate::judge::ClonedNode;
 use crate::store::Store;
 
 /// Request to the loop from the gRPC service and from managers.
@@ -40,8 +41,8 @@ pub enum LoopRequest {
     IsClone { node_id: NodeId, source: IpAddr, reply: oneshot::Sender<bool> },
     /// A clone leaves the swarm.
     ForgetClone { node_id: NodeId, source: IpAddr },
-    /// Asks for the findings about clones.
-    CloneFindings { reply: oneshot::Sender<Vec<Finding>> },
+    /// Asks for the hosts that are refused as clones.
+    RefusedClones { reply: oneshot::Sender<Vec<ClonedNode>> },
     /// A node sends a heartbeat; the reply is the time until the next heartbeat, or `None` if the
     /// session has ended.
     Heartbeat { node_id: NodeId, session_id: String, reply: oneshot::Sender<Option<Duration>> },
@@ -147,10 +148,8 @@ struct Dispatcher {
     clones: Clones,
     leads_since: Instant,
     witnesses: Witnesses,
-    /// Stopping tasks, each with the start of the drain.
-    draining: BTreeMap<TaskId, Instant>,
+    drains: Drains,
     views: NodeViews,
-    withdrawn: BTreeSet<TaskId>,
     /// Until then, a new leader has too few sessions to know which nodes use a backend.
     cold_until: Instant,
     /// Latest time of the next pass.
@@ -179,9 +178,8 @@ pub async fn run(
         clones: Clones::default(),
         leads_since: Instant::now(),
         witnesses: Witnesses::default(),
-        draining: BTreeMap::new(),
+        drains: Drains::default(),
         views: NodeViews::default(),
-        withdrawn: BTreeSet::new(),
         cold_until: Instant::now() + WITHDRAW_BOUND,
         due: Instant::now(),
         send_cost: Duration::ZERO,
@@ -238,8 +236,8 @@ impl Dispatcher {
                 let _ = reply.send(rival.is_some() || self.clones.contains(&node_id, source));
             }
             LoopRequest::ForgetClone { node_id, source } => self.clones.forget(node_id, source),
-            LoopRequest::CloneFindings { reply } => {
-                let _ = reply.send(self.clones.findings(&self.store.snapshot(), now));
+            LoopRequest::RefusedClones { reply } => {
+                let _ = reply.send(self.clones.refused(now));
             }
             LoopRequest::Open { node_id, addr, source, stream } => {
                 let mut session = Session::new(self.session_id(), addr, now, self.interval());
@@ -267,7 +265,7 @@ impl Dispatcher {
                     session.note_message(now);
                     session.acknowledge(generation);
                 }
-                return self.draining.len() > self.withdrawn.len();
+                return self.drains.awaits_nodes();
             }
             LoopRequest::Probe { command, reply } => {
                 // The caller may have given up; then the nodes' reports are dropped.
@@ -378,11 +376,11 @@ impl Dispatcher {
         self.views.follow(tables);
         self.expire(tables, now);
         self.write_statuses(tables, now);
-        self.withdraw(now);
+        self.withdraw(tables, now);
         let mut cache = PackedCache::default();
         self.send(tables, &mut cache, now);
         // The views sent just now may withdraw a task that no node was using.
-        if self.withdraw(now) {
+        if self.withdraw(tables, now) {
             self.send(tables, &mut cache, now);
         }
         // After the statuses, which need the answers to the previous question, and after a session's first view.
@@ -468,30 +466,18 @@ impl Dispatcher {
     }
 
     /// Finds the tasks whose stop signal may be sent; true if this pass has found new ones.
-    fn withdraw(&mut self, now: Instant) -> bool {
-        let stopping = self.views.stopping();
-        self.draining.retain(|task, _| stopping.contains(task));
-        self.withdrawn.retain(|task| stopping.contains(task));
-        let known = self.withdrawn.len();
+    fn withdraw(&mut self, tables: &Tables, now: Instant) -> bool {
         let warm = now >= self.cold_until;
         let backends = self.connected.values().map(|connected| connected.session.backends());
         let using: Vec<_> = backends.filter(|backends| !backends.is_idle()).collect();
-        for task in stopping {
-            if self.withdrawn.contains(task) {
-                continue;
-            }
-            let since = *self.draining.entry(task.clone()).or_insert(now);
-            let everywhere = using.iter().all(|backends| backends.is_withdrawn(task));
-            if (warm && everywhere) || now >= since + WITHDRAW_BOUND {
-                self.withdrawn.insert(task.clone());
-            }
-        }
-        self.withdrawn.len() > known
+        let is_withdrawn =
+            |task: &TaskId| warm && using.iter().all(|backends| backends.is_withdrawn(task));
+        self.drains.advance(tables, self.views.stopping(), is_withdrawn, now)
     }
 
     /// Sends the missing changes to every session, except to slow sessions.
     fn send(&mut self, tables: &Tables, cache: &mut PackedCache, now: Instant) {
-        self.views.withdraw(&self.withdrawn);
+        self.views.withdraw(self.drains.finished());
         let views = &self.views;
         let managers = managers(tables);
         let interval = self.interval();
@@ -538,11 +524,7 @@ impl Dispatcher {
 
     fn wake_at(&self, now: Instant) -> Instant {
         let deadlines = self.connected.values().map(|c| c.session.deadline);
-        let drains = self
-            .draining
-            .iter()
-            .filter(|(task, _)| !self.withdrawn.contains(*task))
-            .map(|(_, since)| *since + WITHDRAW_BOUND);
+        let drains = self.drains.due();
         let grace = self.period() * HEARTBEATS_MISSED_MAX;
         let awaited = self.absences.deadlines(grace).filter(|at| *at > now);
         let is_behind = self.connected.values().any(|connected| connected.behind_since.is_some());
