@@ -232,10 +232,10 @@ impl Agent {
         &self,
         api_socket: PathBuf,
     ) -> (mpsc::Sender<LogCommand>, mpsc::Sender<RelayCommand>) {
-        let Checkup { engine, clock, reporter, views, .. } = self.checkup.clone();
+        let Checkup { engine, files, clock, reporter, views, .. } = self.checkup.clone();
         let managers = Arc::clone(&self.attacher.managers);
         let log_parts =
-            LogParts { managers: Arc::clone(&managers), engine, clock, views, reporter };
+            LogParts { managers: Arc::clone(&managers), engine, files, clock, views, reporter };
         let relay_parts = RelayParts { managers, api_socket };
         (
             logs::start(log_parts, &self.children, self.rest.clone()),

@@ -1,5 +1,7 @@
 //! Pure: counters of this node for metrics.
 
+use std::time::Duration;
+
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::labels::bandwidth::{Direction, Rate};
 
@@ -19,6 +21,18 @@ pub struct AgentMetrics {
     pub has_session: bool,
     pub floating: Vec<FloatingAddress>,
     pub queues: Vec<QueueMetrics>,
+    pub peers: Vec<PeerMetrics>,
+}
+
+/// Counters of the probes that new connections and datagrams to another node cause.
+#[derive(Clone, Debug, Default)]
+pub struct PeerMetrics {
+    pub hostname: String,
+    pub answered: u64,
+    /// Probes without an answer, except for those of an outage.
+    pub lost: u64,
+    /// Sum over the answered probes.
+    pub round_trips: Duration,
 }
 
 /// Counters of the queue that limits one direction of a task. They grow from the moment the task gets that limit.

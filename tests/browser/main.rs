@@ -11,7 +11,8 @@ mod small_swarm;
 
 use driver::in_browser;
 
-const USAGE: &str = "usage: swarmnet-browser small-swarm | faults | large-swarm DIRECTORY | screenshot FILE";
+const USAGE: &str =
+    "usage: swarmnet-browser small-swarm | faults | large-swarm DIRECTORY | screenshot FILE";
 
 fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

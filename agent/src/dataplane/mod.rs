@@ -282,11 +282,14 @@ impl Wiring for DataPlane {
     }
 
     fn metrics(&self) -> AgentMetrics {
+        let view = self.inner.views.borrow().as_ref().map(|received| Arc::clone(&received.view));
+        let peers = self.maps().zip(view).map(|(maps, view)| probe::statistics::read(&maps, &view));
         AgentMetrics {
             drops: self.maps().map(|maps| state::drops(&maps)).unwrap_or_default(),
             names: self.inner.answered.outcomes(),
             applied: *self.inner.applied.borrow(),
             floating: self.inner.floating.list(),
+            peers: peers.unwrap_or_default(),
             ..AgentMetrics::default()
         }
     }

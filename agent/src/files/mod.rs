@@ -118,17 +118,17 @@ impl FileStore {
         Ok(files)
     }
 
-    /// Returns the mask for a task's secrets, and keeps it for the time after the task's end. `None`
-    /// if the task has secrets that this daemon has not seen.
+    /// Returns the mask for a task's secrets and secret variables, and keeps it for the time after the
+    /// task's end. `None` if the task has secrets that this daemon has not seen.
     pub(crate) fn mask(&self, task: &Task) -> Option<Arc<SecretMask>> {
         let is_secret = |reference: &FileReference| reference.kind == FileObjectKind::Secret;
+        let mut mask = SecretMask::of_environment(&task.spec.container.env);
         if !task.spec.container.files.iter().any(is_secret) {
-            return Some(Arc::default());
+            return Some(Arc::new(mask));
         }
         if let Some(mask) = self.masks().get(&task.id) {
             return Some(Arc::clone(mask));
         }
-        let mut mask = SecretMask::default();
         for (reference, data) in self.read(task).ok()? {
             if is_secret(&reference) {
                 mask.add(data.bytes.expose());

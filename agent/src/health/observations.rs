@@ -7,9 +7,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::iter;
 use swarmnet_model::diagnostics::applications::ApplicationFacts;
-use swarmnet_model::diagnostics::task_evidence::{
-    Counted, Listener, Observations, without_escapes,
-};
+use swarmnet_model::diagnostics::task_evidence::{Counted, Listener, Observations};
 use swarmnet_model::view::assigned;
 use swarmnet_model::{PredefinedNetwork, Task, TaskId, TaskState};
 use tokio::task::spawn_blocking;
@@ -76,8 +74,7 @@ impl Checkup {
         let mask = self.files.mask(task)?;
         let tty = task.spec.container.tty;
         let lines = task_output::last_lines(engine, &container.id, tty, LOG_LINES_READ).await?;
-        // A secret may contain a control character, or be interrupted by a colour.
-        let masked = |line: &String| mask.apply(&without_escapes(&mask.apply(line)));
+        let masked = |line: &String| mask.apply_to_line(line);
         Some(distinct_lines(&Vec::from_iter(lines.iter().map(masked))))
     }
 }

@@ -18,8 +18,9 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use super::merge;
-use super::reader::{ContainerLog, LogReader, OPEN_LOGS_MAX};
+use super::reader::{ContainerLog, LogReader, OPEN_LOGS_MAX, Secrets};
 use crate::engine::Engine;
+use crate::files::FileStore;
 use crate::managers::KnownManagers;
 use crate::managers::received_view::ReceivedView;
 use crate::managers::task_reports::Reporter;
@@ -28,6 +29,7 @@ use crate::managers::task_reports::Reporter;
 pub(crate) struct LogParts {
     pub(crate) managers: Arc<KnownManagers>,
     pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) files: Arc<FileStore>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) views: watch::Receiver<ReceivedView>,
     pub(crate) reporter: Arc<Reporter>,
@@ -181,7 +183,12 @@ fn new_sources(
     for task in wanted.filter(|task| command.selector.covers(task) && !begun.contains(&task.id)) {
         let own = parts.reporter.status(&task.id);
         if let Some(container) = container_of(task, own) {
-            sources.push(ContainerLog::new(task, container));
+            let secrets = if command.options.masked {
+                parts.files.mask(task).map_or(Secrets::Unknown, Secrets::Masked)
+            } else {
+                Secrets::Shown
+            };
+            sources.push(ContainerLog::new(task, container, secrets));
         }
     }
     begun.extend(sources.iter().map(|source| source.task_id.clone()));

@@ -17,6 +17,7 @@ use tonic::{Request, Response};
 
 use super::*;
 use crate::engine::fake::FakeEngine;
+use crate::files::ManagerFileSource;
 use crate::managers::received_view::{ReceivedView, ViewSource};
 use crate::managers::task_reports::Reporter;
 use crate::task::fixture::{FixedClock, task};
@@ -101,8 +102,11 @@ fn scene() -> Scene {
         known: watch::channel(Vec::new()).1,
         learned: watch::channel(vec![(NodeId::from_text("m1"), "m1".to_owned())]).1,
     };
+    let managers = Arc::new(managers);
+    let source = Arc::new(ManagerFileSource(Arc::clone(&managers)));
     let parts = LogParts {
-        managers: Arc::new(managers),
+        managers,
+        files: Arc::new(FileStore::new(directory.path().join("files"), source)),
         engine: engine.clone(),
         clock: Arc::new(FixedClock),
         views: views.subscribe(),
@@ -117,6 +121,7 @@ impl Scene {
     fn add(&self, service: &str, slot: u64) -> TaskId {
         let mut task = task(service, slot);
         let id = task.id.clone();
+        task.spec.container.env = vec!["DB_PASSWORD=hunter2".to_owned()];
         task.status.state = TaskState::Running;
         let container_id = format!("container-of-{id}");
         self.engine.add_stray(&container_id, &id, "n1");
@@ -124,6 +129,7 @@ impl Scene {
         let item = Item::Task(Box::new(AssignedTask {
             task: task.into(),
             withdrawn: false,
+            stop_delay: Default::default(),
             registry_auth: None,
             newest_registry_auth: None,
             policy: Default::default(),
@@ -192,6 +198,24 @@ async fn the_lines_of_the_services_tasks_are_sent_and_the_call_ends() {
     drop(scene.credits);
     let ended = timeout(DEADLINE, running.join_next()).await.unwrap();
     assert!(ended.unwrap().unwrap().is_ok());
+}
+
+#[tokio::test]
+async fn a_log_is_masked_only_on_request() {
+    for (masked, text, attributes) in
+        [(true, "with ***\n", "masked"), (false, "with hunter2\n", "")]
+    {
+        let mut scene = scene();
+        let web = scene.add("web", 1);
+        scene.engine.set_written(&web, &frame("with hunter2"));
+        let mut command = Scene::command(false);
+        command.options.masked = masked;
+        let _running = scene.publish(command);
+        assert_eq!(scene.batch().await.subscription, "s1");
+        scene.give(LOG_WINDOW_BYTES).await;
+        let line = scene.batch().await.lines.remove(0);
+        assert_eq!((line.text.as_slice(), line.attributes.as_str()), (text.as_bytes(), attributes));
+    }
 }
 
 #[tokio::test]

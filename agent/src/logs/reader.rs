@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use swarmnet_model::diagnostics::logs::MASKED;
+use swarmnet_model::limits::LOG_LINE_BYTES_MAX;
 use swarmnet_model::{Clock, LogOptions, LogSource, Task, TaskId, Timestamp};
 use swarmnet_proto::v1;
 use tokio::sync::mpsc;
@@ -11,6 +13,7 @@ use tokio::time::sleep;
 
 use super::decode::{DecodedLine, FrameError, LineFormat, LogDecoder};
 use crate::engine::{Engine, EngineError};
+use crate::files::SecretMask;
 
 /// Pause before a log is read again after an error of the engine.
 const RETRY: Duration = Duration::from_secs(1);
@@ -18,9 +21,20 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Part of the engine's error for a log driver that cannot read.
 const UNREADABLE: &str = "does not support reading";
 
+const WITHHELD: &str = "this log is not shown, because the task has ended and its secrets are gone, so they cannot \
+                        be masked: use docker service logs";
+
 /// Most open logs of a user's request; each is a connection to the engine. Logs of ended tasks end
 /// by themselves, and no node runs more containers of a service.
 pub(super) const OPEN_LOGS_MAX: usize = 1_024;
+
+/// Treatment of a task's secrets in its log.
+pub(super) enum Secrets {
+    Shown,
+    Masked(Arc<SecretMask>),
+    /// The request is for a masked log, but there is no mask.
+    Unknown,
+}
 
 /// Container whose log is requested.
 pub(super) struct ContainerLog {
@@ -29,15 +43,17 @@ pub(super) struct ContainerLog {
     pub(super) created_at: Timestamp,
     pub(super) container: String,
     pub(super) tty: bool,
+    secrets: Secrets,
 }
 
 impl ContainerLog {
-    pub(super) fn new(task: &Task, container: String) -> Self {
+    pub(super) fn new(task: &Task, container: String, secrets: Secrets) -> Self {
         Self {
             task_id: task.id.clone(),
             created_at: task.created_at,
             container,
             tty: task.spec.container.tty,
+            secrets,
         }
     }
 }
@@ -63,6 +79,12 @@ impl LogReader {
     /// Sends a container's lines until the log ends; with `last`, only lines after that time.
     pub(super) async fn read(self, source: ContainerLog, mut last: Option<Timestamp>) {
         let resumed = last.is_some();
+        if matches!(source.secrets, Secrets::Unknown) {
+            if !resumed {
+                let _left = self.lines.send(error_line(&source, WITHHELD, source.created_at)).await;
+            }
+            return;
+        }
         loop {
             match self.once(&source, &mut last).await {
                 // A container removed meanwhile has no log.
@@ -147,7 +169,7 @@ impl LogReader {
             text: line.text,
             failure: false,
         };
-        self.lines.send(line).await.map_err(|_| ReadError::Left)
+        self.lines.send(masked(source, line)).await.map_err(|_| ReadError::Left)
     }
 
     /// Sends the error as the last line of the task's log, which marks the log as incomplete.
@@ -165,11 +187,25 @@ impl LogReader {
 
 /// Returns an error as a line of the task's log, for the user to read.
 fn error_line(source: &ContainerLog, message: &str, time: Timestamp) -> v1::LogLine {
-    v1::LogLine {
+    let line = v1::LogLine {
         task_id: source.task_id.to_string(),
         stderr: true,
         time_ns: time.0,
         text: format!("{message}\n").into_bytes(),
         ..v1::LogLine::default()
-    }
+    };
+    masked(source, line)
+}
+
+/// Masks and marks a line, if the request says so.
+fn masked(source: &ContainerLog, line: v1::LogLine) -> v1::LogLine {
+    let mut text = match &source.secrets {
+        Secrets::Shown => return line,
+        Secrets::Masked(mask) => mask.apply_to_line(&String::from_utf8_lossy(&line.text)),
+        Secrets::Unknown => WITHHELD.to_owned(),
+    };
+    // Replacing bytes that are not UTF-8 makes a line longer, and the manager refuses a line above the limit.
+    text.truncate(text.floor_char_boundary(LOG_LINE_BYTES_MAX - 1));
+    text.push('\n');
+    v1::LogLine { text: text.into_bytes(), attributes: MASKED.to_owned(), ..line }
 }

@@ -5,7 +5,7 @@
 //! at most [`CALL_TIMEOUT`] per answer of the kernel.
 
 use std::io::{self, ErrorKind};
-use std::net::SocketAddrV4;
+use std::net::{SocketAddr, SocketAddrV4};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
 
@@ -112,6 +112,17 @@ impl SockDiag {
             })
         };
         Ok([of(TCP)?, of(UDP)?].concat())
+    }
+
+    /// Returns the addresses of the listeners of a protocol, of both IP versions, without placeholders.
+    ///
+    /// # Errors
+    /// As [`Self::listeners`].
+    pub fn listening_addresses(&self, protocol: u8) -> io::Result<Vec<SocketAddr>> {
+        let dump = |family| diag_message::dump_listeners(family, protocol);
+        self.of_both_families(dump, |body| {
+            diag_message::listening_address(body).filter(|_| !is_placeholder(body))
+        })
     }
 
     /// Returns swarmnet's placeholder sockets of a protocol, in all processes.

@@ -236,6 +236,7 @@ mod tests {
             Item::Task(Box::new(AssignedTask {
                 task: task.into(),
                 withdrawn: false,
+                stop_delay: Default::default(),
                 registry_auth: None,
                 newest_registry_auth: None,
                 policy: Default::default(),

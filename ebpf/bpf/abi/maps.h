@@ -144,6 +144,7 @@ PINNED_MAP(heard, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> test o
 PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node_probes);
 GROWING_MAP(direct_paths, LRU, OF_PROGRAMS, 0, struct direct_key, struct direct_path);
 GROWING_MAP(direct_senders, HASH, OF_PROGRAMS, LAZY, struct direct_sender_key, struct direct_sender);
+PINNED_MAP(probe_stats, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct probe_stats); /* by node */
 PINNED_MAP(direct_until, ARRAY, 1, 0, __u32, __u64); /* latest time in `direct_senders` */
 PINNED_MAP(direct_pauses, ARRAY, NODE_ENCRYPTED, 0, __u32, struct direct_pause); /* by node */
 PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -> MAC that has answered for it */

@@ -12,7 +12,7 @@
 
 #define MAX_FLOODS 200 /* broadcasts and multicasts to other nodes per second and attachment */
 
-#define MAX_PROBES 5000 /* frames of the connectivity test sent back per second and CPU */
+#define MAX_PROBES 20000 /* probes sent back per second and CPU; a connectivity test of 200 nodes needs half */
 
 #define MAX_NEW_PATHS 500 /* probes of unproven direct paths that begin per second and CPU */
 

@@ -281,4 +281,6 @@ maps! {
     QueuesMap = "queues" Hash (NO_PREALLOC) 16_384 from 256 BeforeWrite, u32 => Queues;
     /// Interface indexes that `queues` has had since the boot; each write to `queues` keeps them up to date.
     QueueBitmap = "queue_bitmap" Array (0) 1_024, u32 => u64;
+    /// By node: loss and round-trip time of the programs' probes.
+    ProbeStatsMap = "probe_stats" Array (0) 8_192, u32 => crate::abi::ProbeStats;
 }

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::abi::NodeProbes;
-use swarmnet_ebpf::map::Unanswered;
+use swarmnet_ebpf::map::{ProbeStatsMap, Unanswered};
 
 use crate::lab::{Lab, inside, must};
 use crate::traffic::DEADLINE;
@@ -46,4 +46,6 @@ fn connections_avoid_a_host_that_is_cut_off_until_it_answers_again() {
             lab.tcp(from, to, 1).unwrap();
         }
     }
+    let stats = lab.hosts[0].maps().get::<ProbeStatsMap>(&1).unwrap().unwrap();
+    assert!(stats.answered > 0 && stats.round_trips_ns > 0, "{stats:?}");
 }

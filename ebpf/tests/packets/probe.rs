@@ -61,6 +61,22 @@ fn an_answer_counts_once_and_from_the_node_that_was_asked() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn missing_answers_are_loss_unless_they_are_an_outage() {
+    let world = World::new();
+    let sent = ProbeStats { last_sent: 30, ..ProbeStats::default() };
+    world.maps.set::<ProbeStatsMap>(&1, &sent).unwrap();
+    // Two probes are lost; then come a duplicate, an outage, and the answer to no probe.
+    for sequence in [1_u64, 4, 4, 20, 31] {
+        let mut answer = frame(PROBE_REPLY, 0, 24);
+        answer[30..38].copy_from_slice(&(sequence << 32).to_ne_bytes());
+        from(&world, "1", &answer);
+    }
+    let stats = world.maps.get::<ProbeStatsMap>(&1).unwrap().unwrap();
+    assert_eq!((stats.answered, stats.lost, stats.last_answered), (3, 2, 20));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn a_call_is_heard_from_an_unknown_address() {
     let world = World::new();
     assert_eq!(dropped(&world, "10.20.20.99", &call([10, 20, 20, 99], 2377)), "pass");

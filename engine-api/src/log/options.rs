@@ -23,6 +23,7 @@ pub(crate) fn read(query: &Query) -> Result<LogOptions, ApiError> {
         tail: tail(query.get("tail"))?,
         timestamps: query.is_on("timestamps"),
         details: query.is_on("details"),
+        masked: false,
     })
 }
 
@@ -58,6 +59,7 @@ mod tests {
             tail: Some(7),
             timestamps: true,
             details: true,
+            masked: false,
         };
         assert_eq!(read(&Query::parse(query)).unwrap(), expected);
         let plain = LogOptions { stdout: true, ..LogOptions::default() };

@@ -336,6 +336,7 @@ impl ControlPlane for FakeControl {
             }
             Call::SetNetworkPolicy { .. }
             | Call::Volume(_)
+            | Call::StopTask { .. }
             | Call::RecordPush(_)
             | Call::ReleaseTag { .. } => Err(CallError::invalid("cluster cases test this call")),
             Call::RemoveNetwork { id } => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream, StreamExt, unfold};
+use swarmnet_model::diagnostics::logs::MASKED;
 use swarmnet_model::name::short_list;
 use swarmnet_model::{CallError, Code, LogCommand, LogLine, LogSource, NodeId, Tables, TaskId};
 use tokio::time::{Instant, sleep_until};
@@ -242,13 +243,14 @@ impl Subscription {
     fn warning(&self, tables: &Tables, node: &NodeId, task: &TaskId) -> Option<LogLine> {
         let task = tables.tasks.get(task)?;
         let text = format!("warning: incomplete log stream: node {node} is not available\n");
+        let attributes = if self.command.options.masked { MASKED } else { "" };
         Some(LogLine {
             node_id: node.clone(),
             service_id: task.service_id.clone(),
             task_id: task.id.clone(),
             source: LogSource::Stderr,
             time: self.store.now(),
-            attributes: String::new(),
+            attributes: attributes.to_owned(),
             text: text.into_bytes(),
         })
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::volumes::VolumeCall;
 use crate::cluster::{ClusterSpec, RootCa};
-use crate::id::{CallId, FileObjectId, IdSource, NetworkId, NodeId, ServiceId};
+use crate::id::{CallId, FileObjectId, IdSource, NetworkId, NodeId, ServiceId, TaskId};
 use crate::network::NetworkSpec;
 use crate::network::node_network::NodeNetworkSpec;
 use crate::node::NodeSpec;
@@ -46,6 +46,10 @@ pub enum Call {
     },
     RemoveService {
         id: ServiceId,
+    },
+    /// Withdraws and stops a task; its restart policy decides about a successor.
+    StopTask {
+        id: TaskId,
     },
     CreateNetwork {
         spec: Box<NetworkSpec>,

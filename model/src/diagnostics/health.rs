@@ -9,7 +9,7 @@ use super::floating::FloatingAddress;
 use super::task_evidence::TaskEvidence;
 use crate::finding_code::FindingCode;
 use crate::name::short_list;
-use crate::{NodeState, Service, ServiceSpec, Tables};
+use crate::{Availability, NodeState, Service, ServiceSpec, Tables};
 
 /// Host of a finding about the asked node, if its name is unknown. Programs compare the text.
 pub const OWN_HOST: &str = "this server";
@@ -196,6 +196,9 @@ pub struct NodeFacts {
     pub role: String,
     /// State of the node: `ready`, `down`, …
     pub state: String,
+    /// `None` if the leader runs 0.5.
+    #[serde(default)]
+    pub availability: Option<Availability>,
     /// Version of the Docker Engine; empty while the engine does not answer.
     pub engine: String,
     /// Version of swarmnet.

@@ -9,6 +9,9 @@ use crate::cluster::tables::Tables;
 use crate::id::{NodeId, ServiceId, TaskId};
 use crate::task::Task;
 
+/// Attributes of each line that [`LogOptions::masked`] has been applied to. An older node ignores that option.
+pub const MASKED: &str = "masked";
+
 /// Service or task whose logs are read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LogSelector {
@@ -56,6 +59,8 @@ pub struct LogOptions {
     pub timestamps: bool,
     /// Adds the log driver's attributes to each line.
     pub details: bool,
+    /// The node removes the task's secrets and terminal escapes from each line.
+    pub masked: bool,
 }
 
 /// Command to a node to send the logs of its tasks.

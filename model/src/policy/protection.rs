@@ -93,7 +93,7 @@ fn shown(label: &str, entries: &Option<Vec<Entry>>) -> Option<String> {
 }
 
 /// Returns the protection of a service against callers on each of its overlay networks.
-pub(super) fn by_network<'t>(
+pub fn by_network<'t>(
     spec: &'t ServiceSpec,
     tables: &'t Tables,
 ) -> impl Iterator<Item = (&'t NetworkSpec, Protection)> {

@@ -16,6 +16,7 @@ pub mod service_labels;
 pub mod service_versions;
 pub mod service_volumes;
 pub mod shared_writers;
+pub mod stop_delay;
 pub mod task_counts;
 pub mod task_history;
 pub mod unnamed_data;

@@ -1,4 +1,4 @@
-//! TLS for browsers, which have no client certificate and expect HTTP/1.1.
+//! TLS for browsers, which have no client certificate and expect HTTP/2 or HTTP/1.1.
 
 use std::sync::Arc;
 
@@ -22,11 +22,12 @@ pub fn web_ui_acceptor(pem: &str) -> Result<TlsAcceptor, IdentityError> {
     let chain = pem::certificates(pem.as_bytes()).filter(|found| !found.is_empty());
     let chain = chain.ok_or(IdentityError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| IdentityError::Key)?;
-    let config = ServerConfig::builder_with_provider(provider())
+    let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13, &TLS12])
         .map_err(IdentityError::Mismatch)?
         .with_no_client_auth()
         .with_single_cert(chain, key)
         .map_err(IdentityError::Mismatch)?;
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
 }

@@ -21,8 +21,14 @@ const THREADS_MIN: usize = 4;
 
 pub(super) fn run(args: DaemonArgs) -> anyhow::Result<()> {
     if let [old, new] = args.replace_addr[..] {
-        lost_address::replace(&Config::load(&args)?.state_dir, old, new)?;
-        println!("This node uses {new} once the daemon restarts: systemctl restart swarmnet");
+        if lost_address::replace(&Config::load(&args)?.state_dir, old, new)? {
+            println!("This node uses {new} once the daemon restarts: systemctl restart swarmnet");
+        } else {
+            println!(
+                "This node already has {new}, and not {old}. If the daemon has not restarted since \
+                 the change, apply it: systemctl restart swarmnet"
+            );
+        }
         return Ok(());
     }
     let plugin = sockets::copy_of_plugin();

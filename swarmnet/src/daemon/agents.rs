@@ -48,9 +48,10 @@ impl EngineAgents {
         plane: DataPlane,
         listeners: TaskListeners,
         tcp_problem: watch::Receiver<Option<String>>,
+        ui_problem: watch::Receiver<Option<String>>,
     ) -> Self {
         Self {
-            checks: checks::new(config, plane.bans(), tcp_problem),
+            checks: checks::new(config, plane.bans(), tcp_problem, ui_problem),
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),

@@ -24,11 +24,12 @@ use crate::node::lost_address;
 /// Shorter than the agent's wait for all checks, at whose end only the engine can be the slow one.
 const CHECK_DEADLINE: Duration = Duration::from_millis(3_800);
 
-/// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed.
+/// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed, and `ui_problem` why `ui-addr` is.
 pub(crate) fn new(
     config: &Config,
     bans: Arc<Bans>,
     tcp_problem: watch::Receiver<Option<String>>,
+    ui_problem: watch::Receiver<Option<String>>,
 ) -> DaemonChecks {
     if let Some(finding) =
         config.node_rules.floating_hook.as_deref().and_then(|it| hook_finding(it, ""))
@@ -45,6 +46,7 @@ pub(crate) fn new(
             Arc::clone(&bans),
             host,
             tcp_problem.borrow().clone(),
+            ui_problem.borrow().clone(),
         ))
     })
 }
@@ -54,6 +56,7 @@ async fn findings(
     bans: Arc<Bans>,
     host: String,
     tcp_problem: Option<String>,
+    ui_problem: Option<String>,
 ) -> Vec<Finding> {
     let remedy = "correct the options in /etc/swarmnet/swarmnet.toml, or free the port";
     let closed = tcp_problem.map(|what| {
@@ -106,6 +109,7 @@ async fn findings(
         .chain(setup.iter().flat_map(|setup| setup.findings(&host)))
         .chain(writers.unwrap_or_default())
         .chain(closed)
+        .chain(ui_problem.map(|what| closed_web_ui(&host, what)))
         .chain(config.retired_options.iter().map(|option| option.finding(&host)))
         .chain(short_prefix)
         .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_finding(it, &host)))
@@ -146,6 +150,11 @@ async fn firewall(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Findi
     };
     findings.extend(tokio::task::spawn_blocking(judge).await??);
     Ok(findings)
+}
+
+fn closed_web_ui(host: &str, what: String) -> Finding {
+    let remedy = "correct that, and restart swarmnet";
+    Finding::warning(FindingCode::IneffectiveSetting, host, what, "the web UI is off", remedy)
 }
 
 fn uncalled_chain(host: &str, chain: &str) -> Finding {

@@ -11,7 +11,7 @@ use prometheus::{
     TextEncoder,
 };
 use swarmnet_agent::debug::load::{Asked, Load};
-use swarmnet_agent::metrics::{AgentMetrics, QueueMetrics};
+use swarmnet_agent::metrics::{AgentMetrics, PeerMetrics, QueueMetrics};
 use swarmnet_manager::metrics::ManagerMetrics;
 use swarmnet_manager::metrics::starts::{BOUNDS, Starts};
 use swarmnet_model::Timestamp;
@@ -44,6 +44,7 @@ pub(crate) fn render(
         metrics.of_node(node)?;
         metrics.of_floating(&node.floating)?;
         metrics.of_queues(&node.queues)?;
+        metrics.of_peers(&node.peers)?;
         metrics.of_load(load)?;
         metrics.of_flows(load)?;
     }
@@ -119,6 +120,25 @@ impl Metrics {
         }
         self.0.register(Box::new(holder))?;
         self.0.register(Box::new(moved))
+    }
+
+    fn of_peers(&self, peers: &[PeerMetrics]) -> prometheus::Result<()> {
+        let by_peer = |count: fn(&PeerMetrics) -> u64| -> Vec<_> {
+            peers.iter().map(|peer| (peer.hostname.as_str(), count(peer))).collect()
+        };
+        let help =
+            "Probes that another node has answered; new connections and datagrams cause them";
+        let answered = by_peer(|peer| peer.answered);
+        self.counters("swarmnet_peer_probes_answered_total", help, "peer", &answered)?;
+        let help = "Probes lost on the way to another node or back, excluding outages";
+        self.counters("swarmnet_peer_probes_lost_total", help, "peer", &by_peer(|peer| peer.lost))?;
+        let help = "Sum of the round-trip times of the answered probes";
+        let options = Opts::new("swarmnet_peer_round_trip_seconds_total", help);
+        let seconds = prometheus::CounterVec::new(options, &["peer"])?;
+        for peer in peers {
+            seconds.with_label_values(&[&peer.hostname]).inc_by(peer.round_trips.as_secs_f64());
+        }
+        self.0.register(Box::new(seconds))
     }
 
     fn of_queues(&self, queues: &[QueueMetrics]) -> prometheus::Result<()> {
@@ -421,6 +441,7 @@ mod tests {
         AgentMetrics {
             floating,
             queues: vec![queue],
+            peers: vec![PeerMetrics::default()],
             drops: vec![("", 0)],
             names: vec![("", 0)],
             ..AgentMetrics::default()

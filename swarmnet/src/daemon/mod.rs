@@ -86,7 +86,9 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     if let Some(tcp_api) = config.tcp_api.clone() {
         tasks.spawn(until(stop.clone(), tcp_api.serve(config.socket.clone(), tcp_problem_tx)));
     }
-    let agents = Arc::new(EngineAgents::new(&config, plane.clone(), of_tasks, tcp_problem_rx));
+    let (ui_problem_tx, ui_problem_rx) = watch::channel(None);
+    let agents = EngineAgents::new(&config, plane.clone(), of_tasks, tcp_problem_rx, ui_problem_rx);
+    let agents = Arc::new(agents);
     let (mut node, requests, status) =
         Node::new(config.state_dir.clone(), config.engine.clone(), agents);
     node.resume().await;
@@ -105,7 +107,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     if let Some(addr) = config.ui_addr {
         let (state_dir, socket) = (config.state_dir.clone(), config.socket.clone());
-        tasks.spawn(web_ui::serve(addr, state_dir, socket, stop.clone()));
+        tasks.spawn(web_ui::serve(addr, state_dir, socket, ui_problem_tx, stop.clone()));
     }
     let engine = EngineConfig {
         socket: config.engine.clone(),

@@ -43,6 +43,9 @@ fn reaches_only_the_manager(lab: &Lab, port: &str) {
     let post = |path: &str, body: &str| through(lab, port, path, &format!("--json '{body}'"));
     assert_contains(&get("/containers/near.1/archive?path=/run/secrets/key"), SECRET);
     assert_refused(&get(FAR_SECRET), "404");
+    for verb in ["stop", "kill"] {
+        assert_refused(&post(&format!("/containers/far.1/{verb}"), "{}"), "404");
+    }
     let id = lab.docker("inspect --format {{.Id}} far.1");
     assert_refused(&get(&format!("/containers/{}/json", id.trim())), "404");
     for path in ["/swarm/stats", "/swarm/flows", "/ui/services/far/evidence"] {

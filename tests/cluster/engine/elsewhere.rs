@@ -1,5 +1,7 @@
 //! `docker exec web.1 sh` and its like, through any manager, wherever the container runs.
 
+use std::time::{Duration, Instant};
+
 use crate::lab::{Lab, assert_contains, wait_for};
 
 pub(crate) fn containers_are_at_hand(lab: &Lab) {
@@ -47,4 +49,27 @@ pub(crate) fn containers_are_at_hand(lab: &Lab) {
     lab.lab_ok(&["resume", "node02", "daemon"]);
     assert_contains(&away.stderr, "the container is on node node02, which does not respond");
     wait_for("the container again", || lab.sh("master", "docker exec far.1 hostname").ok());
+}
+
+pub(crate) fn a_manager_stops_one_replica(lab: &Lab) {
+    lab.form();
+    let create = "docker service create --name far --constraint node.hostname==node02 \
+        --label swarmnet.stop.delay=4s --restart-delay 0s --stop-signal KILL busybox sleep 10000";
+    lab.converge_command(&Vec::from_iter(create.split_whitespace()));
+    let running = || {
+        let inspect = "docker inspect --format '{{if .State.Running}}{{.Name}}{{end}}' far.1";
+        lab.sh("master", inspect).stdout.trim().trim_start_matches('/').to_owned()
+    };
+    let first = running();
+    let began = Instant::now();
+    lab.docker("restart far.1");
+    assert!(began.elapsed() >= Duration::from_secs(4), "the stop signal waits for the delay");
+    let second = running();
+    assert!(!second.is_empty() && second != first, "{first} is followed by {second:?}");
+    lab.docker("service update --detach --label-rm swarmnet.stop.delay far");
+    for verb in ["stop", "kill", "rm --force"] {
+        let old = running();
+        lab.docker(&format!("{verb} {old}"));
+        wait_for("a new task", || ![old.as_str(), ""].contains(&running().as_str()));
+    }
 }

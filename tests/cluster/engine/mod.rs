@@ -31,6 +31,7 @@ pub(crate) const CASES: &[Case] = &[
     full("versions_a_prune_spares_named_volumes", Shared(versions::a_prune_spares_named_volumes)).matrix(),
     full("versions_newer_wishes_reach_the_engine", Shared(versions::newer_wishes_reach_the_engine)).matrix(),
     full("containers_of_other_nodes_are_at_hand", Shared(elsewhere::containers_are_at_hand)).matrix(),
+    full("a_manager_stops_one_replica", Shared(elsewhere::a_manager_stops_one_replica)),
     full("callers_in_containers_reach_only_their_node", Destructive(callers::in_containers_reach_only_their_node)),
     full("cut_streams_are_complete_or_fail", Destructive(cut_streams::are_complete_or_fail)),
     full("cut_streams_are_not_confused_with_early_ends", Shared(cut_streams::are_not_confused_with_early_ends)).matrix(),

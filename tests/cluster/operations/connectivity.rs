@@ -42,6 +42,7 @@ pub(crate) fn names_the_hop(lab: &Lab) {
 
     a_cut_way_is_named(lab);
     a_narrow_way_is_named(lab);
+    a_lossy_pair_is_named(lab);
     wait_for("a good test again", || is_good(lab));
 }
 
@@ -74,4 +75,18 @@ fn a_narrow_way_is_named(lab: &Lab) {
         assert!(failed.contains(&pair(from, "node02")), "{failed:?}");
     }
     assert!(!failed.contains(&pair("master", "node01")), "{failed:?}");
+}
+
+fn a_lossy_pair_is_named(lab: &Lab) {
+    let status = || lab.sh("master", &format!("{}/swarmnet status", binaries().display())).stdout;
+    lab.lab_ok(&["loss", "master", "node02", "3"]);
+    let outputs = [test(lab, "master", &[]).stdout, status()];
+    let mut failed = failing(lab);
+    lab.lab_ok(&["loss", "master", "node02", "0"]);
+    for output in &outputs {
+        assert_contains(output, "master ↔ node02: packet loss of ");
+    }
+    failed.sort();
+    assert_eq!(failed, [pair("master", "node02"), pair("node02", "master")]);
+    assert!(!status().contains("packet loss of "));
 }

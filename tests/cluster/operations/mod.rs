@@ -18,6 +18,7 @@ pub(crate) mod task_streams;
 pub(crate) mod trace;
 pub(crate) mod tutorial;
 pub(crate) mod web_ui;
+pub(crate) mod web_ui_faults;
 
 use swarmnet_tests::harness::variant::Variant::Mixed;
 
@@ -57,6 +58,7 @@ pub(crate) const CASES: &[Case] = &[
     gate("events_are_followed_as_they_come", Shared(events::are_followed_as_they_come)),
     gate("debug_commands_name_what_they_show", Shared(observe::debug_commands)),
     full("the_web_ui_shows_the_swarm", Shared(web_ui::shows_the_swarm)).in_a_browser(),
+    full("the_web_ui_shows_faults", Destructive(web_ui_faults::are_shown)).in_a_browser(),
     full("status_of_a_service_shows_the_evidence", Destructive(status_evidence::shows_logs_sockets_and_failures)),
     full("a_trace_checks_every_listener", Destructive(status_evidence::a_trace_checks_every_listener)),
     full("a_trace_tells_where_a_connection_ends", Shared(trace::tells_where_a_connection_ends)),

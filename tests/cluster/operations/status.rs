@@ -164,6 +164,10 @@ pub(crate) fn names_faults_of_servers(lab: &Lab) {
     let promtool = packages::unpacked("bookworm", "prometheus").join("usr/bin/promtool");
     let checked = lab.on("master", &[promtool.to_str().unwrap(), "check", "rules", rules]);
     assert!(checked.ok(), "{}", checked.text());
+    let cases =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/operations/monitoring/packet_loss.test.yml");
+    let tested = lab.on("master", &[promtool.to_str().unwrap(), "test", "rules", cases]);
+    assert!(tested.ok(), "{}", tested.text());
     let verify = binaries().join("swarmnet").display().to_string();
     let agree = lab.on("node02", &[&verify, "debug", "verify"]);
     assert!(agree.ok(), "{}", agree.text());

@@ -64,6 +64,9 @@ pub(crate) fn are_followed_or_reported(lab: &Lab) {
     let command = "swarmnet daemon --replace-addr 10.20.20.103 10.20.20.100";
     wait_for("the command in the status", || status().contains(command));
     assert_contains(&status(), "10.20.20.100 on eth0, 10.20.20.104 on eth0");
+    let said = status();
+    assert!(said.lines().next().is_some_and(|line| line.ends_with("[address-gone]")), "{said}");
+    assert!(!said.contains("--force-new-cluster"), "{said}");
     reconfigure(lab, command);
     lab.lab_ok(&["stop", "master", "daemon"]);
     lab.lab_ok(&["start", "master", "daemon"]);

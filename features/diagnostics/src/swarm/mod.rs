@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_manager::judge::{HealthInputs, Judge};
 use swarmnet_model::FindingCode;
-use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
+use swarmnet_model::diagnostics::connectivity::Problem;
 use swarmnet_model::diagnostics::health::{
     Acknowledged, Finding, HOST_SEPARATOR, Health, NodeFacts, take_acknowledged,
 };
@@ -182,6 +182,7 @@ fn node_facts(inputs: &HealthInputs<'_>, node: &Node, running: Option<usize>) ->
         hostname: node.hostname().to_owned(),
         role: role.to_owned(),
         state: node.status.state.as_str().to_owned(),
+        availability: Some(node.spec.availability),
         engine: described.and_then(|it| it.engine_version.clone()).unwrap_or_default(),
         swarmnet: described.map(|it| it.swarmnet_version.clone()).unwrap_or_default(),
         running: running.unwrap_or_default(),
@@ -249,12 +250,8 @@ fn path_findings(inputs: &HealthInputs<'_>) -> Vec<Finding> {
         let effect = "its existing tasks keep running, but this node receives no updates";
         Some((FindingCode::NodeUnresponsive, node.problem.as_ref()?, effect))
     });
-    // A busy node may lose a frame of ten.
-    let lost_few = |path: &PathTested| {
-        path.largest >= path.mtu && path.answered < path.sent && path.answered * 5 >= path.sent * 4
-    };
     // Without an MTU, the node had no time to test all paths.
-    let tested = inputs.connectivity.paths.iter().filter(|path| path.mtu > 0 && !lost_few(path));
+    let tested = inputs.connectivity.paths.iter().filter(|path| path.mtu > 0);
     let paths = tested.filter_map(|path| {
         let effect = "traffic between tasks on these two nodes is unreliable";
         Some((FindingCode::PathBroken, path.problem.as_ref()?, effect))

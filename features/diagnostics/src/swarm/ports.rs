@@ -136,11 +136,7 @@ pub(super) fn refused_by_private_port(
 }
 
 fn socket_text(socket: &SocketAddr) -> String {
-    if socket.is_ipv6() {
-        format!("port {} (IPv6 only)", socket.port())
-    } else {
-        socket.to_string()
-    }
+    if socket.is_ipv6() { format!("{socket} (IPv6 only)") } else { socket.to_string() }
 }
 
 fn has_wrong_address(closed: &ClosedPort) -> bool {

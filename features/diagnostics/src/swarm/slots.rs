@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use swarmnet_model::labels::traefik;
 use swarmnet_model::rules::local_volumes::holding_move;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::slot_record::FAILURE_MEMORY;
@@ -12,7 +13,6 @@ use swarmnet_model::{
 };
 
 use super::evidence::Evidence;
-use super::traefik;
 
 /// Time in one state after which a task without an error counts as late.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);

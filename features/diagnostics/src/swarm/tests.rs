@@ -128,42 +128,6 @@ fn lost_managers_count_by_what_is_left() {
 }
 
 #[test]
-fn a_single_lost_frame_is_no_fault() {
-    let lost = |answered| {
-        let hop = "n1 → n2".to_owned();
-        let problem = Problem { hop, what: "frames were lost".into(), fix: "look".into() };
-        let path = PathTested {
-            from: "n1".into(),
-            to: "n2".into(),
-            sent: 10,
-            answered,
-            round_trip_us: None,
-            mtu: 1450,
-            largest: 1450,
-            problem: Some(problem),
-            routing: None,
-        };
-        let world = World::given("node n1 manager\nnode n2");
-        let health = judge(
-            &HealthInputs {
-                lost_sessions: &BTreeMap::new(),
-                late_nodes: &BTreeSet::new(),
-                clones: &[],
-                tables: &world.tables,
-                now: world.now,
-                leader: &NodeId::from_text("n1"),
-                lost_managers: &BTreeSet::new(),
-                connectivity: &Connectivity { nodes: Vec::new(), paths: vec![path] },
-                found: &BTreeMap::new(),
-            },
-            Role::Manager,
-        );
-        health.findings.len()
-    };
-    assert_eq!((lost(9), lost(8), lost(7)), (0, 0, 1));
-}
-
-#[test]
 fn services_say_why_containers_are_missing() {
     let of = |service: &str, tasks: &str| {
         let mut world =

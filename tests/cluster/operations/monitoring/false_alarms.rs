@@ -36,6 +36,12 @@ pub(crate) fn are_warnings_and_can_be_acknowledged(lab: &Lab) {
     }
     let refusal = lab.sh("master", "swarmnet settings set status.ignore name-server-down").text();
     assert_contains(&refusal, "did you mean name-servers-down?");
+    // Each of several simultaneous changes succeeds.
+    run(
+        lab,
+        "for i in 1 2 3 4; do echo clock-drift; echo disk-low; done \
+         | xargs -P 8 -n 1 swarmnet settings set status.ignore",
+    );
     run(lab, "swarmnet settings set status.ignore name-servers-down");
     for host in ["master", "node01"] {
         wait_for("only acknowledged findings", || {

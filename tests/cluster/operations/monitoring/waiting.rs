@@ -46,6 +46,7 @@ pub(crate) fn accepts_periodic_services_and_long_jobs(lab: &Lab) {
     run(lab, "swarmnet status --wait 90 hourly");
     wait_for("only the job is in progress", || lab.sh("node01", "swarmnet status --wait 1").ok());
     assert_contains(&run(lab, "swarmnet status --wait 3"), "… service batch is a job");
+    assert_contains(&failure(lab, "swarmnet status --wait 8 batch"), "waiting: service batch");
     assert_contains(&failure(lab, "swarmnet status --wait 1 batch"), "batch is not running");
     lab.docker("service rm hourly batch");
 }
