@@ -120,13 +120,13 @@ static __always_inline int gw_route(struct __sk_buff *skb, const struct iface *i
 		ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 		v = ct_find(&k);
 		if (v) {
-			count_client(p, v->new_client_addr, in_dev(skb), p->sport, 0);
 			pair->dst = bpf_htonl(SWN_MESH_SELF);
 			/* As the first answer to a client, a reset or an ICMP error means that the port is closed. */
 			if (!(v->flags & CT_SEEN_REPLY) && (p->err || p->tcp & TCP_RST))
 				add_refusal(pair);
 			if (p->tcp & TCP_SYN && clamp_mss(skb, p, tunnel_of(ifc)))
 				DROP(DROP_HELPER_FAILED);
+			count_reply_to_client(skb, p, v);
 			return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) : mesh_return(skb, p, &k, v);
 		}
 	}

@@ -64,4 +64,10 @@ CHECKED_ONCE int count_client(const struct pkt *p, __be32 client, __u32 ifindex,
 	return 0;
 }
 
+/* Counts a task's reply in the flow `v`. Inlined, this would enlarge the frame of its caller. */
+static __noinline int count_reply_to_client(struct __sk_buff *skb, const struct pkt *p, const struct ct_val *v)
+{
+	return count_client(p, v->new_client_addr, in_dev(skb), p->sport, 0);
+}
+
 #endif /* SWN_CLIENT_FLOWS_H */
