@@ -158,6 +158,13 @@ codes! {
         CallsRefused = "calls-refused", "a service calls a port on which another service does not listen",
             message: "web calls port 80 of service api, which listens on 0.0.0.0:3000",
             fix: "configure the caller to use that port";
+        ReplicaFailing = "replica-failing", "a replica refuses, resets or ignores the connections that its siblings serve",
+            message: "task web.2 resets new connections at port 80, which other replicas serve",
+            cause: "the finding names the nodes that have [ejected](../concepts/networking.md#failing-replicas) it",
+            fix: "read its log with `swarmnet status web`, or `docker restart web.2`";
+        ReplicaSlow = "replica-slow", "a replica answers much more slowly than its siblings",
+            message: "task web.2 answers at port 80 in 802 ms, and other replicas in 1.6 ms",
+            fix: "read its log with `swarmnet status web`, or `docker restart web.2`";
         CallsDenied = "calls-denied", "a network policy denies calls",
             message: "a network policy denies the calls of service web to db:5432",
             fix: "if the calls are intended, add them to the label";

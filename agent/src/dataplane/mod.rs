@@ -11,6 +11,7 @@
 //! - `inputs` has the data from which they plan, and `map_entries` the types in which they compare maps.
 //! - `kernel` loads the programs, and gives the subsystems access to maps and netlink.
 //! - `bans` blocks clients, and `resets` ends the connections that can no longer work.
+//! - `ejection` keeps new connections from replicas that fail them.
 //! - `diagnostics` reads the state and the counters for reports.
 
 pub mod balancer;
@@ -19,6 +20,7 @@ pub mod bans;
 pub mod config;
 pub(crate) mod diagnostics;
 pub mod egress;
+pub(crate) mod ejection;
 pub mod encryption;
 pub mod error;
 pub mod ingress;
@@ -57,7 +59,8 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::dataplane::diagnostics::{flows, refusals, state};
+use crate::dataplane::diagnostics::{flows, refusals, state, task_ports};
+use crate::dataplane::reconcile::numbers_file;
 use crate::dataplane::sandbox::{gateway_mtu, listener};
 use crate::dns::counters::Counters;
 use crate::endpoint_journal::{EndpointJournal, JOURNAL, JournalFile};
@@ -293,23 +296,27 @@ impl Wiring for DataPlane {
 
     async fn failed_requests(&self) -> ApplicationFacts {
         let view = self.inner.views.borrow().as_ref().map(|received| Arc::clone(&received.view));
-        let mut facts = ApplicationFacts {
-            failed_lookups: self.inner.answered.failed_lookups.recent(),
-            ..ApplicationFacts::default()
-        };
+        let mut facts = ApplicationFacts::default();
         if let Some((maps, view)) = self.maps().zip(view) {
             let journal = self.inner.journal.read();
+            let directory = self.inner.journal.directory().to_owned();
+            // Maps that cannot be read have a finding of their own.
             let read = move || {
-                (
-                    flows::failed_calls(&maps, &view),
-                    refusals::recent(&maps, &view, &journal),
-                    refusals::refusing_ports(&maps),
-                )
+                let ejections = ejection::in_force(&maps).unwrap_or_default();
+                let numbers = (!ejections.is_empty()).then(|| numbers_file::read(&directory));
+                let numbers = numbers.and_then(Result::ok).unwrap_or_default();
+                ApplicationFacts {
+                    failed_calls: flows::failed_calls(&maps, &view),
+                    refusals: refusals::recent(&maps, &view, &journal),
+                    refusing_ports: refusals::refusing_ports(&maps),
+                    ports: task_ports::read(&maps, &view).unwrap_or_default(),
+                    ejections: ejection::by_task(&ejections, &numbers),
+                    ..ApplicationFacts::default()
+                }
             };
-            (facts.failed_calls, facts.refusals, facts.refusing_ports) =
-                tokio::task::spawn_blocking(read).await.unwrap_or_default();
+            facts = tokio::task::spawn_blocking(read).await.unwrap_or_default();
         }
-        facts
+        ApplicationFacts { failed_lookups: self.inner.answered.failed_lookups.recent(), ..facts }
     }
 
     async fn inspect(&self) -> PlaneState {

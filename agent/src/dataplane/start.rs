@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{
-    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, bans, open_journal, reconcile,
-    resets,
+    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, bans, ejection, open_journal,
+    reconcile, resets,
 };
 use crate::dataplane::balancer::conntrack;
 use crate::dataplane::bans::BanFile;
@@ -116,6 +116,7 @@ impl DataPlane {
             }
         };
         plane.age_flows(&reconciler, ban_file);
+        plane.eject_failing_tasks(&reconciler);
         plane.maintain_direct_paths(&reconciler);
         plane.elect_holders(&reconciler, config.clock);
         plane.serve_probes(&reconciler, probes_rx, mtu_rx);
@@ -144,6 +145,17 @@ impl DataPlane {
     ) {
         let Inner { stop, tasks, .. } = &*self.inner;
         tasks.spawn(broadcasts::run(resolver, views, stop.child_token()));
+    }
+
+    fn eject_failing_tasks(&self, reconciler: &Reconciler) {
+        let Inner { stop, tasks, journal, views, .. } = &*self.inner;
+        let sources = ejection::Sources {
+            views: views.subscribe(),
+            wired: reconciler.published.wired.subscribe(),
+            directory: journal.directory().to_owned(),
+        };
+        let ejections = ejection::run(reconciler.loaded_maps(), sources);
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(ejections));
     }
 
     /// Starts the agent's loops for direct routing.

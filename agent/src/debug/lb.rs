@@ -7,11 +7,13 @@ use serde::Serialize;
 use swarmnet_ebpf::abi::{BE_ACTIVE, BE_DOWN, BE_DRAINING};
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::map::Backends;
+use swarmnet_model::diagnostics::task_ports::Failure;
 
 use super::DebugError;
 use super::evidence::Evidence;
 use crate::dataplane::balancer::observe::services;
 use crate::dataplane::balancer::{ServiceEntry, maglev, rendezvous};
+use crate::dataplane::ejection;
 use crate::dataplane::ingress::served_ports;
 use crate::dataplane::inputs::numbers::ServiceKey;
 use crate::netlink::protocol::protocol_name;
@@ -46,7 +48,9 @@ pub struct LbBackend {
     pub node: String,
     pub address: String,
     pub state: &'static str,
-    /// Share of the service's slots that lead to this backend.
+    /// Ports at which this node has ejected the backend, with the reasons.
+    pub ejected: BTreeMap<u16, Failure>,
+    /// Share of the service's slots that lead to this backend, without the slots of ejected backends.
     pub share_percent: f64,
     /// Flows in the table now, without connections of socket load balancing.
     pub flows: usize,
@@ -137,6 +141,11 @@ fn backends(
     flows: &BTreeMap<u32, usize>,
 ) -> Result<Vec<LbBackend>, DebugError> {
     let keys = evidence.backend_keys();
+    let mut ejections: BTreeMap<u32, BTreeMap<u16, Failure>> = BTreeMap::new();
+    for (key, reason) in ejection::in_force(&evidence.maps)? {
+        ejections.entry(key.backend_id).or_default().insert(key.port.port(), reason);
+    }
+    let slots: Vec<u32> = slots.iter().copied().filter(|id| !ejections.contains_key(id)).collect();
     let mut found = Vec::new();
     for (id, backend) in evidence.maps.entries::<Backends>()? {
         let share = slots.iter().filter(|slot| **slot == id).count();
@@ -156,6 +165,7 @@ fn backends(
             node: evidence.node_name(backend.node),
             address: backend.addr.to_string(),
             state: state(backend.state),
+            ejected: ejections.remove(&id).unwrap_or_default(),
             share_percent: f64::from(share.unwrap_or(0)) * 100.0 / f64::from(all.unwrap_or(1)),
             flows: flows.get(&id).copied().unwrap_or_default(),
         });

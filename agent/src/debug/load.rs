@@ -3,11 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use swarmnet_model::TaskId;
 use swarmnet_model::diagnostics::flows::{NodeFlows, Verdict};
+use swarmnet_model::diagnostics::task_ports::{Failure, PortFigures};
+use swarmnet_model::view::{assigned, backend};
 
 use super::evidence::Evidence;
 use super::{DebugError, fill, flows};
+use crate::dataplane::diagnostics::task_ports;
+use crate::dataplane::ejection;
 use crate::dataplane::inputs::numbers::ServiceKey;
+
+/// Most ports of tasks with series of their own.
+const PORTS_MAX: usize = 200;
 
 /// Load figures of this node's data plane.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +27,17 @@ pub struct Load {
     /// Connections by the verdict of network policy.
     pub verdicts: Vec<(&'static str, u64)>,
     pub flows: NodeFlows,
+    /// The ports of this node's tasks with the most connections.
+    pub ports: BTreeMap<TaskPort, PortFigures>,
+    pub ejections: BTreeMap<TaskPort, Failure>,
+}
+
+/// TCP port of a task, by names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TaskPort {
+    pub service: String,
+    pub task: String,
+    pub port: u16,
 }
 
 /// Requests to a service through this node, since the service came to the node.
@@ -59,5 +78,32 @@ pub fn load(bpffs: &Path, state_dir: &Path) -> Result<Load, DebugError> {
         .zip(Verdict::ALL)
         .map(|(index, it)| Ok((it.as_str(), flows::total(&evidence, index)?)));
     let verdicts = verdicts.collect::<Result<_, DebugError>>()?;
-    Ok(Load { services, fill, verdicts, flows: flows::of(&evidence)? })
+    let ports = task_ports::read(&evidence.maps, &evidence.view)?.into_iter().take(PORTS_MAX);
+    let ports = ports.map(|(task, figures)| (task_port(&evidence, &task, figures.port), figures));
+    let ejections = ejection::by_task(&ejection::in_force(&evidence.maps)?, &evidence.numbers);
+    let ejections = ejections
+        .iter()
+        .map(|ejected| (task_port(&evidence, &ejected.task, ejected.port), ejected.reason));
+    Ok(Load {
+        services,
+        fill,
+        verdicts,
+        flows: flows::of(&evidence)?,
+        ports: ports.collect(),
+        ejections: ejections.collect(),
+    })
+}
+
+fn task_port(evidence: &Evidence, task: &TaskId, port: u16) -> TaskPort {
+    let known = backend(&evidence.view, task);
+    let service = known.and_then(|backend| backend.service_id.as_ref());
+    let own = assigned(&evidence.view, task).map(|assigned| &assigned.task);
+    let (service, task) = match own {
+        Some(own) => (own.service_name.clone(), own.name()),
+        None => (
+            service.map(|id| evidence.service_name(id)).unwrap_or_default(),
+            evidence.task_name(task),
+        ),
+    };
+    TaskPort { service, task, port }
 }

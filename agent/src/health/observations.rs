@@ -34,7 +34,9 @@ impl Checkup {
         let mut listeners = self.listeners(ids).await;
         let mut all = BTreeMap::new();
         for (task, log) in own.iter().zip(logs) {
+            let ports = failures.ports.iter().filter(|(id, _)| *id == task.id);
             let mut observations = Observations {
+                ports: ports.map(|(_, figures)| figures.clone()).collect(),
                 log: log.ok().flatten(),
                 listeners: listeners.remove(&task.id),
                 refused_connections: refused_connections(task, &failures),
@@ -82,7 +84,7 @@ impl Checkup {
     }
 }
 
-/// The manager adds the calls between services, because the node of the called task counts their refusals.
+/// The manager adds the calls to other services, because the node of the called task counts their refusals.
 fn refused_connections(task: &Task, failures: &ApplicationFacts) -> Vec<Counted> {
     let mut refused = Vec::new();
     for refusal in failures.refusals.iter().filter(|refusal| refusal.task == task.id) {

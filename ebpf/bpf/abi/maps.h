@@ -13,6 +13,7 @@
 #include "abi/floating.h"
 #include "abi/ipv6.h"
 #include "abi/lb.h"
+#include "abi/outcomes.h"
 #include "abi/overlay.h"
 #include "abi/trace.h"
 
@@ -83,6 +84,28 @@ struct recent_connection { /* shared with other versions: another layout needs a
 	__u32 pad;
 };
 
+#define SWN_OPENING_BITS 12
+struct opening { /* a connection that has no outcome yet, or whose request is timed (lib/outcomes.h) */
+	__u64 callee;   /* address and port */
+	__u64 asked_ns; /* last segment of the timed request; 0: none */
+	__u32 tag;      /* of the connection; 0: unused */
+	__u32 caller;
+	__u32 state; /* enum opening_state */
+	__u32 pad;
+};
+
+#define SWN_CALLEE_BITS 10
+struct callee { /* by the hash of an address and a port; callees with the same hash share the rate limits */
+	__u32 unanswered;    /* tag of the callee that owes the answer to a SYN; 0: none */
+	__u32 unanswered_ms; /* since then */
+	__u32 reports_since;
+	__u32 reports;
+	__u32 timed_at;
+	__u32 refused_at;
+};
+
+#define SWN_WATCHED_BITS 10
+
 /* maps that the agent writes */
 PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
 GROWING_MAP(ifaces, HASH, OF_AGENT, LAZY, __u32, struct iface);
@@ -117,6 +140,7 @@ GROWING_MAP(queues, HASH, OF_AGENT, LAZY, __u32, struct queues);
 PINNED_MAP(queue_bitmap, ARRAY, 65536 / 64, 0, __u32, __u64);
 PINNED_MAP(capacities, ARRAY, 128, 0, __u32, __u32); /* no program reads it */
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
+PINNED_MAP(ejections, HASH, 1024, LAZY, struct ejection_key, struct ejection);
 
 /* maps that the programs write */
 GROWING_MAP(ct_open, HASH, OF_PROGRAMS, LAZY, struct ct_key, struct ct_val); /* established */
@@ -150,6 +174,11 @@ PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -
 PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connections that the agent has yet to copy */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct asked);
+PINNED_MAP(openings, ARRAY, 1 << SWN_OPENING_BITS, 0, __u32, struct opening);
+PINNED_MAP(callees, ARRAY, 1 << SWN_CALLEE_BITS, 0, __u32, struct callee);
+PINNED_MAP(watched, ARRAY, 1 << SWN_WATCHED_BITS, 0, __u32, __u32); /* lib/ejection.h */
+PINNED_MAP(served_ports, ARRAY, 65536 / 64, 0, __u32, __u64); /* a bit for each port in `port_stats` */
+PINNED_MAP(port_stats, HASH, 4096, LAZY, struct port_stat_key, struct port_stat);
 
 /* later fragments that wait for the first one; the agent lets the table grow before it publishes a UDP port */
 GROWING_MAP(held, LRU, OF_AGENT, 0, struct held_key, struct held);
@@ -197,6 +226,12 @@ struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 16384);
 } inserts SEC(".maps");
+
+/* struct outcome, for the agent; each daemon has its own */
+struct {
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
+	__uint(max_entries, 65536);
+} outcomes SEC(".maps");
 
 /* tests only, never pinned */
 struct {

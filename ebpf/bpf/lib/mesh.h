@@ -104,7 +104,7 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 	s = bpf_map_lookup_elem(&svc, &v->service_index);
 	if (!s)
 		return DROP_PORT_NO_BACKEND;
-	v->backend_id = mesh_pick(s, e->port_flags, k);
+	v->backend_id = mesh_pick(s, e->port_flags, k, port_for_choice(p, VNI_HOST, e->target_port));
 	b = table_lookup(backends, &v->backend_id);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
@@ -206,6 +206,7 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	rc = p->err ? 0 : entry_learn(skb, &k, v, e);
 	if (rc)
 		return rc;
+	follow(p, x, SCOPE_BACKEND | v->backend_id, 0, h->node);
 	ct_update(&k, v, p, 0);
 	return 0;
 }
@@ -428,6 +429,7 @@ CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, s
 		return DROP_CT_FULL;
 	fill_forward_rewrite(x, v);
 	ct_update(&k, v, p, 0);
+	follow(p, x, VNI_HOST, 0, 0);
 	return 0;
 }
 

@@ -12,6 +12,7 @@
 #include "lib/icmp.h"
 #include "lib/hash.h"
 #include "lib/ipv6/icmp6.h"
+#include "lib/outcomes.h"
 #include "lib/policy/enforce.h"
 
 /* Marks an endpoint: from now on, packets to it need a look-up of VIP_REV. */
@@ -52,7 +53,7 @@ CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pk
 	if (!s || !flow || !p)
 		return DROP_VIP_NO_BACKEND;
 	v = &flow->val;
-	v->backend_id = vip_pick(s, flow_hash(k));
+	v->backend_id = vip_pick(s, flow_hash(k), port_for_choice(p, k->vni, k->dport));
 	b = table_lookup(backends, &v->backend_id);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
@@ -158,6 +159,8 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	mark_vip_flows(ifc->endpoint_index);
 	count_svc(skb, index);
 	probe_nodes(skb, p, h.node);
+	if (x.saddr == p->src) /* the two directions of a hairpin have different addresses */
+		follow(p, &x, ifc->vni, ifc->endpoint_index, h.node);
 	rc = apply_on_overlay(skb, p, &x);
 	if (rc)
 		DROP(rc);

@@ -44,6 +44,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 	if (p->proto == IPPROTO_UDP)
 		forget_vip_flow(p, ifc->vni, ifc->endpoint_index);
 	probe_nodes(skb, p, h.node);
+	follow(p, 0, ifc->vni, ifc->endpoint_index, h.node);
 	return to_overlay(skb, p, &h);
 }
 

@@ -40,7 +40,10 @@ static __noinline int net_to_task(struct __sk_buff *skb, struct pkt *p, const st
 
 	p->random = sample_random();
 	denied = enforce(skb, p, &e, h->vni, 0, sender);
-	return denied ? reject_from_net(skb, p, h->vni, from, denied) : to_overlay(skb, p, h);
+	if (denied)
+		return reject_from_net(skb, p, h->vni, from, denied);
+	follow(p, 0, h->vni, 0, 0);
+	return to_overlay(skb, p, h);
 }
 
 /*
@@ -153,6 +156,7 @@ static __always_inline int net_mesh_return(struct __sk_buff *skb, struct pkt *p,
 	v = ct_find(&k);
 	if (!v)
 		DROP(p->err ? DROP_ICMP_BAD_INNER : DROP_CT_INVALID);
+	follow(p, 0, SCOPE_BACKEND | v->backend_id, 0, 0);
 	return mesh_reply(skb, p, &k, v);
 }
 

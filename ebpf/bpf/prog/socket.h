@@ -101,7 +101,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 	s = bpf_map_lookup_elem(&svc, &d->service_index);
 	if (!s)
 		return 0;
-	id = vip_pick(s, sock_hash(ctx, d->proto));
+	id = vip_pick(s, sock_hash(ctx, d->proto), d->proto == IPPROTO_TCP ? watched_port(k.vni, d->port) : 0);
 	b = table_lookup(backends, &id);
 	if (!b)
 		return 0;

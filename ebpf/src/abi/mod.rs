@@ -12,6 +12,7 @@ mod dns;
 mod floating;
 mod ipv6;
 mod lb;
+mod outcomes;
 mod overlay;
 mod policy;
 mod trace;
@@ -24,6 +25,7 @@ pub use self::dns::*;
 pub use self::floating::*;
 pub use self::ipv6::*;
 pub use self::lb::*;
+pub use self::outcomes::*;
 pub use self::overlay::*;
 pub use self::policy::*;
 pub use self::trace::*;
@@ -52,6 +54,7 @@ pub fn structs() -> impl Iterator<Item = &'static Layout> {
         floating::STRUCTS,
         direct::STRUCTS,
         bandwidth::STRUCTS,
+        outcomes::STRUCTS,
     ]
     .into_iter()
     .flatten()
@@ -70,6 +73,7 @@ pub fn enums() -> impl Iterator<Item = &'static EnumLayout> {
         floating::ENUMS,
         direct::ENUMS,
         bandwidth::ENUMS,
+        outcomes::ENUMS,
     ]
     .into_iter()
     .flatten()

@@ -7,6 +7,7 @@
 //! Write order of a service (adding): `eps`, `backends` → [`Maps::write_slots`] into a free range →
 //! [`Maps::store_vip_slots`] / [`Maps::store_mesh_slots`] → `ports`; removal in the reverse order.
 
+mod outcome_ring;
 mod specs;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
+pub use self::outcome_ring::OutcomeRing;
 pub use self::specs::*;
 use crate::abi::{IntoBytes as _, Plain, Service, SlotRange, SvcStat};
 
@@ -93,6 +95,10 @@ pub trait MapBackend: Send + Sync {
     fn reserve(&self, _map: MapId) {}
     /// Returns the highest number of elements in the map.
     fn capacity(&self, map: MapId) -> u32;
+    /// Returns the programs' reports about connections, if this process has loaded the programs.
+    fn outcomes(&self) -> Option<&OutcomeRing> {
+        None
+    }
 }
 
 /// Highest number of elements that [`Maps::entries`] reads at a time.
@@ -247,6 +253,12 @@ impl Maps {
     #[must_use]
     pub fn capacity<M: TypedMap>(&self) -> u32 {
         self.0.capacity(M::ID)
+    }
+
+    /// Returns the programs' reports about connections, if this process has loaded the programs.
+    #[must_use]
+    pub fn outcomes(&self) -> Option<&OutcomeRing> {
+        self.0.outcomes()
     }
 
     /// Switches a service's VIP to a slot range: one atomic release store.

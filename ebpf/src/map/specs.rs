@@ -4,12 +4,12 @@ use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use crate::abi::{
     Aliased, AllowKey, Asked, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey, CtValue,
-    DirectKey, DirectPath, DirectPause, DirectSender, DirectSenderKey, DnsClient, EgressKey, Ep,
-    EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey, FragValue, Iface, Ipv6Client,
-    Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes, Origin, OriginKey, Peer, Plain,
-    PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey, Prefix6Key, Probe, Queues,
-    Resolved, ResolvedKey, RuleKey, Service, SockKey, SockValue, SvcStat, Traffic, TrafficKey,
-    VniValue,
+    DirectKey, DirectPath, DirectPause, DirectSender, DirectSenderKey, DnsClient, EgressKey,
+    Ejection, EjectionKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
+    FragValue, Iface, Ipv6Client, Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes,
+    Origin, OriginKey, Peer, Plain, PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey,
+    PortStat, PortStatKey, Prefix6Key, Probe, Queues, Resolved, ResolvedKey, RuleKey, Service,
+    SockKey, SockValue, SvcStat, Traffic, TrafficKey, VniValue,
 };
 
 /// Kernel map types in use; the discriminants are the kernel's.
@@ -281,4 +281,16 @@ maps! {
     QueuesMap = "queues" Hash (NO_PREALLOC) 16_384 from 256 BeforeWrite, u32 => Queues;
     /// Interface indexes that `queues` has had since the boot; each write to `queues` keeps them up to date.
     QueueBitmap = "queue_bitmap" Array (0) 1_024, u32 => u64;
+    /// Backends that get no new connections at a TCP port.
+    Ejections = "ejections" Hash (NO_PREALLOC) 1_024, EjectionKey => Ejection;
+    /// Connections without an outcome, and timed requests. The agent does not read them.
+    Openings = "openings" Array (0) 4_096, u32 => [u64; 4];
+    /// Unanswered SYNs and rate limits, by the hash of a called port. The agent does not read them.
+    Callees = "callees" Array (0) 1_024, u32 => [u32; 6];
+    /// By the hash of a network and a port: the second until which it counts as failing.
+    Watched = "watched" Array (0) 1_024, u32 => u32;
+    /// Port numbers at which tasks of this node have accepted connections.
+    ServedPorts = "served_ports" Array (0) 1_024, u32 => u64;
+    /// Connections, failures and response times of the TCP ports of this node's tasks.
+    PortStats = "port_stats" Hash (NO_PREALLOC) 4_096, PortStatKey => PortStat;
 }

@@ -62,11 +62,12 @@ pub(super) async fn collect(
 }
 
 /// Describes a flow from or to a service. The nodes do not count it by task, and record no time for its refusals.
+/// What a task itself has refused is in the figures of its ports.
 fn refused_call(flow: &Flow, service: &str) -> Option<Counted> {
     let port = flow.id.port_text();
     let call = if flow.id.caller == service {
         format!("to {}, port {port}", flow.id.destination())
-    } else if flow.id.callee == service {
+    } else if flow.id.callee == service && flow.id.verdict == Verdict::Denied {
         format!("from {}, to port {port}", flow.id.caller)
     } else {
         return None;

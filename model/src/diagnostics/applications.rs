@@ -7,10 +7,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::flows::Flow;
+use super::task_ports::{EjectedPort, PortFigures};
 use crate::{NodePort, TaskId};
 
 /// Longest list of each kind from one node.
 pub const FACTS_MAX: usize = 30;
+/// Most ports of tasks from one node.
+const PORTS_MAX: usize = 200;
 /// Time for which a failed call or lookup counts as a present problem.
 pub const RECENT: Duration = Duration::from_secs(30);
 /// The same for a refused client of a private port. Its owner often needs some minutes to notice.
@@ -30,6 +33,10 @@ pub struct ApplicationFacts {
     pub refusing_ports: BTreeSet<NodePort>,
     /// Packets for services without a running task, during the check.
     pub unserved_packets: u64,
+    /// TCP ports of the node's tasks, those with the most connections first.
+    pub ports: Vec<(TaskId, PortFigures)>,
+    /// Ports that the node has ejected, of tasks on any node.
+    pub ejections: Vec<EjectedPort>,
 }
 
 /// Port of a running task that clients need, and cannot reach.
@@ -78,6 +85,9 @@ impl ApplicationFacts {
         self.outputs.truncate(FACTS_MAX);
         self.failed_lookups.truncate(FACTS_MAX);
         self.refusals.truncate(FACTS_MAX);
+        self.ports.retain(|(_, figures)| figures.is_in_use());
+        self.ports.truncate(PORTS_MAX);
+        self.ejections.truncate(FACTS_MAX);
         self.refusing_ports = self.refusing_ports.iter().copied().take(FACTS_MAX).collect();
         self.failed_calls.retain(|flow| flow.id.is_printable());
         self.failed_calls.truncate(FACTS_MAX);

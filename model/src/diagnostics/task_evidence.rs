@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
+use super::task_ports::PortFigures;
 use crate::{Protocol, TaskId};
 
 /// Most tasks of one service that are shown.
@@ -93,6 +94,8 @@ pub struct Observations {
     pub log: Option<Vec<Counted>>,
     /// `None` if the task does not run in a network namespace of its own.
     pub listeners: Option<Vec<Listener>>,
+    /// TCP ports that have been called, those with the most connections first.
+    pub ports: Vec<PortFigures>,
     pub refused_connections: Vec<Counted>,
     pub failed_lookups: Vec<Counted>,
 }
@@ -116,6 +119,7 @@ impl Observations {
     /// Limits all lists and texts, and removes control characters.
     pub fn limit(&mut self) {
         self.listeners.iter_mut().for_each(|listeners| listeners.truncate(ENTRIES_MAX));
+        self.ports.truncate(ENTRIES_MAX);
         let lists = [&mut self.refused_connections, &mut self.failed_lookups];
         for list in self.log.iter_mut().chain(lists) {
             list.truncate(ENTRIES_MAX);

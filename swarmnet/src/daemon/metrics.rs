@@ -19,6 +19,7 @@ use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::flows::Verdict;
 use swarmnet_model::diagnostics::health::Severity;
 
+use crate::daemon::port_metrics;
 use crate::daemon::scraped_health::CheckedHealth;
 
 /// Most flows with series of their own.
@@ -55,6 +56,7 @@ pub(crate) fn render(
         metrics.of_health(health)?;
     }
     let mut families = metrics.0.gather();
+    families.extend(port_metrics::families(load)?);
     families.extend(manager.map(|manager| starts(&manager.starts)));
     let mut text = Vec::new();
     TextEncoder::new().encode(&families, &mut text)?;
@@ -363,6 +365,7 @@ mod tests {
     use swarmnet_model::FindingCode;
     use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows};
     use swarmnet_model::diagnostics::health::Finding;
+    use swarmnet_model::diagnostics::task_ports::{Failure, PortFigures};
     use swarmnet_model::labels::bandwidth::{Direction, Rate};
 
     use super::*;
@@ -396,6 +399,12 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\n{text}");
         }
+    }
+
+    fn timed_port() -> PortFigures {
+        let mut figures = PortFigures::default();
+        figures.response_times.buckets[1] = 1;
+        figures
     }
 
     /// Returns a sample for each metric of an agent.
@@ -453,6 +462,8 @@ mod tests {
             services: [(String::new(), Asked::default())].into(),
             fill: vec![("", 0.0)],
             verdicts: vec![("", 0)],
+            ports: [(Default::default(), timed_port())].into(),
+            ejections: [(Default::default(), Failure::Resets)].into(),
             flows,
         };
         let mut checked = CheckedHealth::default();

@@ -7,3 +7,4 @@ pub(super) mod counter_cleanup;
 pub(crate) mod flows;
 pub(super) mod refusals;
 pub(super) mod state;
+pub(crate) mod task_ports;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::diagnostics::applications::{ClosedPort, FailedLookup, Refusal, TaskOutput};
 use swarmnet_model::diagnostics::flows::Flow;
+use swarmnet_model::diagnostics::task_ports::{EjectedPort, PortFigures};
 use swarmnet_model::{Node, NodeId, NodePort, ProbeReport, Tables, Task, TaskId, Timestamp};
 
 pub(super) struct Evidence<'a> {
@@ -17,6 +18,10 @@ pub(super) struct Evidence<'a> {
     pub(super) refusals: Vec<(&'a Task, &'a Refusal)>,
     pub(super) refusing_ports: BTreeSet<NodePort>,
     pub(super) unserved_packets: u64,
+    /// Ports of serving tasks that are in use.
+    pub(super) ports: Vec<(&'a Task, &'a PortFigures)>,
+    /// Ejections, each with the node that has decided it.
+    pub(super) ejections: Vec<(&'a NodeId, &'a EjectedPort)>,
 }
 
 /// How well the output of a task explains its failure, from worst to best. In a crash loop, a task has often failed
@@ -45,6 +50,8 @@ impl<'a> Evidence<'a> {
             refusals: Vec::new(),
             refusing_ports: BTreeSet::new(),
             unserved_packets: 0,
+            ports: Vec::new(),
+            ejections: Vec::new(),
         };
         for (node, report) in found {
             let facts = &report.applications;
@@ -68,6 +75,13 @@ impl<'a> Evidence<'a> {
                     evidence.refusals.push((task, refusal));
                 }
             }
+            for (id, figures) in facts.ports.iter().filter(|(id, _)| is_own(id)) {
+                let task = &tables.tasks[id];
+                if tables.serves(task) {
+                    evidence.ports.push((task, figures));
+                }
+            }
+            evidence.ejections.extend(facts.ejections.iter().map(|ejected| (node, ejected)));
             evidence.refusing_ports.extend(&facts.refusing_ports);
             evidence.denied_calls.extend(facts.failed_calls.iter().map(|flow| (node, flow)));
             evidence.unserved_packets =

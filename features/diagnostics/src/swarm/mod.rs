@@ -19,6 +19,7 @@ mod policy;
 mod ports;
 mod progress;
 mod remedies;
+mod replicas;
 mod services;
 mod sessions;
 mod slots;
@@ -60,6 +61,7 @@ fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
     if in_progress.is_empty() && of_services.is_empty() {
         of_services.extend(calls::to_stopped_services(&evidence));
     }
+    of_services.extend(replicas::findings(&evidence));
     of_services.extend(calls::findings(&evidence));
     of_services.extend(addresses::findings(&evidence));
     of_services.extend(traefik::findings(inputs.tables));
@@ -294,3 +296,6 @@ mod tests;
 #[cfg(test)]
 #[path = "service_tests.rs"]
 mod service_tests;
+
+#[cfg(test)]
+mod replica_tests;

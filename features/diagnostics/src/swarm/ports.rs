@@ -16,6 +16,7 @@ use swarmnet_model::{FindingCode, NodePort, PublishMode, Service, Task};
 
 use super::evidence::Evidence;
 use super::remedies::ignore_command;
+use super::replicas;
 
 /// Time in which a program may open its published port.
 const START_TIME: Duration = Duration::from_secs(60);
@@ -47,6 +48,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, service: &Service) -> Option<Find
     let age = evidence.now.since(task.updated_at);
     if closed.listeners.is_empty() && age < START_TIME
         || closed.caller.is_some() && age < SETUP_TIME
+        || replicas::is_reported(evidence, task, closed.port)
     {
         return None;
     }
@@ -58,7 +60,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, service: &Service) -> Option<Find
     } else {
         short_list(closed.listeners.iter().map(socket_text))
     };
-    let remedy = remedy(service, closed);
+    let remedy = remedy(evidence, service, task, closed);
     // The other replicas may listen.
     let mut tasks = evidence.tables.tasks.of(&service.id);
     let has_replicas = tasks.any(|other| other.id != task.id && evidence.tables.serves(other));
@@ -147,7 +149,10 @@ fn has_wrong_address(closed: &ClosedPort) -> bool {
     closed.listeners.iter().any(|socket| socket.port() == closed.port)
 }
 
-fn remedy(service: &Service, closed: &ClosedPort) -> String {
+fn remedy(evidence: &Evidence<'_>, service: &Service, task: &Task, closed: &ClosedPort) -> String {
+    if replicas::has_serving_sibling(evidence, task, closed.port) {
+        return replicas::remedy(task);
+    }
     let name = &service.spec.name;
     let port = closed.port;
     let open =

@@ -35,12 +35,12 @@ fn health_for(reader: Role, world: &World, age: Duration, facts: ApplicationFact
     judge(&inputs, reader)
 }
 
-fn health(world: &World, facts: ApplicationFacts) -> Health {
+pub(super) fn health(world: &World, facts: ApplicationFacts) -> Health {
     health_for(Role::Manager, world, LATER, facts)
 }
 
 /// Returns the marks and codes of all findings.
-fn codes(health: &Health) -> String {
+pub(super) fn codes(health: &Health) -> String {
     let text = |finding: &Finding| {
         format!("{}{}", if finding.severity == Severity::Fault { '✗' } else { '!' }, finding.code)
     };

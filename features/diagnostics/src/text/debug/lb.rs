@@ -32,7 +32,7 @@ impl fmt::Display for LbText<'_> {
                     backend.task.clone(),
                     backend.node.clone(),
                     backend.address.clone(),
-                    backend.state.to_owned(),
+                    if backend.ejected.is_empty() { backend.state } else { "ejected" }.to_owned(),
                     format!("{:.1}%", backend.share_percent),
                     backend.flows.to_string(),
                     head(at == 0, &new_flows),
@@ -53,6 +53,19 @@ impl fmt::Display for LbText<'_> {
             "BYTES",
         ];
         table::write(f, &header, &rows)?;
+        for LbService { frontend, backends, .. } in &self.0.services {
+            for backend in backends {
+                for (port, reason) in &backend.ejected {
+                    writeln!(
+                        f,
+                        "{} is ejected from {frontend}: it {} connections at port {port}; the shares \
+                         apply to that port",
+                        backend.task,
+                        reason.as_str()
+                    )?;
+                }
+            }
+        }
         for short in self.0.services.iter().filter(|s| s.slots < s.slots_wanted) {
             let LbService { service, frontend, slots, slots_wanted, .. } = short;
             writeln!(
@@ -79,6 +92,7 @@ mod tests {
             node: "node 0".to_owned(),
             address: "0.0.0.0".to_owned(),
             state: "active",
+            ejected: Default::default(),
             share_percent,
             flows: 0,
         };
