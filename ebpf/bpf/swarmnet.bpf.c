@@ -57,6 +57,8 @@ struct abi_enums {
 	enum direct_obstacle direct_obstacle;
 	enum queue_class queue_class;
 	enum queue_limit queue_limit;
+	enum outcome_kind outcome_kind;
+	enum outcome_limit outcome_limit;
 	enum drop_reason drop_reason;
 	enum run_mode run_mode;
 	enum test_action test_action;
@@ -64,5 +66,6 @@ struct abi_enums {
 volatile const struct abi_enums swn_abi = {};
 volatile const struct probe_header swn_probe_header = {}; /* on the wire only */
 volatile const struct direct_probe swn_direct_probe = {}; /* on the wire only */
+volatile const struct outcome swn_outcome = {}; /* in a ring buffer only */
 
 char _license[] SEC("license") = "GPL";

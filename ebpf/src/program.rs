@@ -23,7 +23,7 @@ use thiserror::Error;
 use crate::abi::{RUN_REAL, RUN_TEST, RUN_TRACE};
 use crate::kernel::maps::KernelMaps;
 use crate::kernel::reports::ReportReader;
-use crate::map::{Ct, MapError, MapId, Maps, PolicyOpen};
+use crate::map::{Ct, MapError, MapId, Maps, OutcomeRing, PolicyOpen};
 use crate::pin::{PinError, Pins};
 use crate::refusal::Refusal;
 use crate::sizes::TableSize;
@@ -75,7 +75,7 @@ pub enum Hook {
     UplinkEgress,
     /// Egress of `lo`, on a host whose input rules decide on clients.
     LoopbackEgress,
-    /// Egress of a host side whose task has a limit for receiving.
+    /// Egress of a gateway's host side, and of any host side whose task has a limit for receiving.
     TaskEgress,
     /// Device at which frames arrive after a task's queue for sending (`swn-rx…`).
     AfterSendQueue,
@@ -192,8 +192,8 @@ pub enum DataplaneError {
     /// A map could not be opened or mapped.
     #[error("opening the maps")]
     Maps(#[from] MapError),
-    /// The thread that lets tables grow could not start.
-    #[error("watching the fill of the tables")]
+    /// A ring buffer could not be opened, or the thread that lets tables grow could not start.
+    #[error("opening the reports of the programs")]
     Reports(#[source] io::Error),
     /// The kernel refused to attach.
     #[error("attaching {program} to {target}")]
@@ -288,7 +288,8 @@ impl Dataplane {
         if ebpf.programs().any(|(_, program)| is_unnamed(program)) {
             return Err(DataplaneError::Unnamed);
         }
-        let tables = Arc::new(KernelMaps::own(&pins, |map| {
+        let outcomes = OutcomeRing::open(&mut ebpf).map_err(DataplaneError::Reports)?;
+        let tables = Arc::new(KernelMaps::own(&pins, outcomes, |map| {
             let limit = size(map);
             if options.preallocate {
                 TableSize { initial: limit, limit }

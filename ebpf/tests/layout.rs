@@ -217,9 +217,11 @@ fn no_map_of_the_object_is_unknown_to_rust() {
     let mut ours: Vec<&str> = MapId::ALL.iter().map(|map| map.name()).collect();
     ours.extend([
         "bulk_flows",
+        "flow_periods",
         "held_frame",
         "inserts",
         "last_hops",
+        "outcomes",
         "scratch",
         "test_in",
         "test_out",

@@ -12,6 +12,7 @@
 mod compose;
 mod deploy;
 mod dns;
+mod eject;
 mod emulated;
 mod failover;
 mod firewall;
@@ -67,6 +68,7 @@ const TABLES: &[(&str, Measure)] = &[
     ("compose", Measure::Lab(compose::measure)),
     ("firewall", Measure::Lab(firewall::measure)),
     ("lost", Measure::Lab(lost::measure)),
+    ("eject", Measure::Lab(eject::measure)),
     ("status", Measure::Lab(status::measure)),
     ("image", Measure::Lab(image::measure)),
     ("host", Measure::Alone(host::measure)),

@@ -83,6 +83,7 @@ need_group() {
             need util-linux taskset
             need dnsmasq-base dnsmasq
             need unbound unbound
+            need haproxy haproxy
             need socat socat
             ;;
         emulated-lab)

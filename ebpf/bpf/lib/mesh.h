@@ -13,6 +13,7 @@
 #include "lib/input_rules.h"
 #include "lib/mss.h"
 #include "lib/netfilter.h"
+#include "lib/policy/client_flows.h"
 #include "lib/vip.h"
 
 /* Bytes that every device towards clients carries: the least MTU that IPv6 allows. */
@@ -104,7 +105,7 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 	s = bpf_map_lookup_elem(&svc, &v->service_index);
 	if (!s)
 		return DROP_PORT_NO_BACKEND;
-	v->backend_id = mesh_pick(s, e->port_flags, k);
+	v->backend_id = mesh_pick(s, e->port_flags, k, port_for_choice(p, VNI_HOST, e->target_port));
 	b = table_lookup(backends, &v->backend_id);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
@@ -203,9 +204,12 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 		return DROP_PORT_NO_BACKEND;
 	hop_of_backend(h, b);
 	fill_forward_rewrite(x, v);
+	if (!h->node)
+		count_client(p, k.src, h->ifindex, x->dport, use == RESELECT);
 	rc = p->err ? 0 : entry_learn(skb, &k, v, e);
 	if (rc)
 		return rc;
+	follow(p, x, SCOPE_BACKEND | v->backend_id, 0, h->node);
 	ct_update(&k, v, p, 0);
 	return 0;
 }
@@ -404,17 +408,19 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p, _
 }
 
 /* Finds or creates the flow of a packet from an entry node, and fills the rewrite of the packet. */
-CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, struct xlate *x)
+CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, __u32 ifindex, struct xlate *x)
 {
 	struct ct_val *v;
 	struct ct_key k;
+	int is_new;
 	int rc;
 
 	if (!p || !x)
 		return DROP_HELPER_FAILED;
 	ct_key_of(&k, p, VNI_HOST, entry_node, CT_BACK_FWD);
 	v = ct_find(&k);
-	if (!v || !ct_is_same_connection(&k, v, p)) {
+	is_new = !v || !ct_is_same_connection(&k, v, p);
+	if (is_new) {
 		if (p->err)
 			return DROP_ICMP_BAD_INNER;
 		if (v)
@@ -427,7 +433,9 @@ CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, s
 	if (!v)
 		return DROP_CT_FULL;
 	fill_forward_rewrite(x, v);
+	count_client(p, k.src, ifindex, k.dport, is_new);
 	ct_update(&k, v, p, 0);
+	follow(p, x, VNI_HOST, 0, 0);
 	return 0;
 }
 

@@ -8,6 +8,7 @@
 #define SWN_QUEUES_H
 
 #include "lib/bandwidth.h"
+#include "lib/policy/egress.h"
 
 #define PKT_OTHERHOST 3
 
@@ -17,13 +18,17 @@ static __always_inline int discard_as_sent(void)
 	return bpf_redirect(0, 0);
 }
 
-/* Runs at the egress of a host side, which all frames for a task with a limit pass. */
+/*
+ * Runs at the egress of a host side, which all frames for a task with a limit pass. Each gateway has it, too,
+ * because no other program sees the IPv4 replies to egress.
+ */
 SEC("classifier")
 int sn_to_task(struct __sk_buff *skb)
 {
 	__u32 ifindex = in_dev(skb);
 	__u32 queue = receive_queue(ifindex);
 
+	count_egress_reply(skb, ifindex);
 	if (!queue)
 		return PASS_ON;
 	/* The NIC may have hashed the tunnel's header, which many flows share. */

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::table::Table;
 use crate::abi::{IntoBytes as _, Plain as _, PortKey};
-use crate::map::{Elements, MapBackend, MapError, MapId, Maps};
+use crate::map::{Elements, MapBackend, MapError, MapId, Maps, OutcomeRing};
 use crate::pin::Pins;
 use crate::sizes::TableSize;
 
@@ -13,6 +13,8 @@ use crate::sizes::TableSize;
 pub(crate) struct KernelMaps {
     /// In the order of [`MapId::ALL`].
     tables: Vec<Table>,
+    /// Only the owner has it.
+    outcomes: Option<OutcomeRing>,
 }
 
 impl Maps {
@@ -29,13 +31,17 @@ impl Maps {
 impl KernelMaps {
     pub(crate) fn open(pins: &Pins) -> Result<Self, MapError> {
         let tables = MapId::ALL.iter().map(|id| Table::open(pins, *id));
-        Ok(Self { tables: tables.collect::<Result<_, _>>()? })
+        Ok(Self { tables: tables.collect::<Result<_, _>>()?, outcomes: None })
     }
 
     /// Opens the maps of a loaded object as their owner, who creates the growing tables and lets them grow.
-    pub(crate) fn own(pins: &Pins, size: impl Fn(MapId) -> TableSize) -> Result<Self, MapError> {
+    pub(crate) fn own(
+        pins: &Pins,
+        outcomes: OutcomeRing,
+        size: impl Fn(MapId) -> TableSize,
+    ) -> Result<Self, MapError> {
         let tables = MapId::ALL.iter().map(|id| Table::own(pins, *id, size(*id)));
-        let maps = Self { tables: tables.collect::<Result<_, _>>()? };
+        let maps = Self { tables: tables.collect::<Result<_, _>>()?, outcomes: Some(outcomes) };
         maps.tables.iter().try_for_each(|table| maps.set_capacity(table.id, table.limit))?;
         maps.tables
             .iter()
@@ -148,6 +154,10 @@ impl MapBackend for KernelMaps {
         if self.table(map).may_grow() {
             self.grow(map);
         }
+    }
+
+    fn outcomes(&self) -> Option<&OutcomeRing> {
+        self.outcomes.as_ref()
     }
 
     fn capacity(&self, map: MapId) -> u32 {

@@ -17,6 +17,7 @@
 //! Invariant: every module is pure.
 
 mod connectivity;
+pub mod flow_series;
 pub mod node;
 pub mod swarm;
 pub mod text;

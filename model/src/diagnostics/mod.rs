@@ -15,5 +15,6 @@ pub mod open_connections;
 pub mod query;
 pub mod routing;
 pub mod task_evidence;
+pub mod task_ports;
 pub mod task_stream;
 pub mod usage;

@@ -50,7 +50,7 @@ pub(crate) enum PolicyAction {
 
 #[derive(Args, Debug)]
 pub(crate) struct SwarmFlowsArgs {
-    /// Filter by source: a service (stack prefix optional), stack or standalone container
+    /// Filter by source: a service (stack prefix optional), stack, container, or a client's address or prefix
     #[arg(long, value_name = "NAME")]
     pub(crate) from: Option<String>,
     /// Filter by destination, which can be an external DNS name, address or prefix

@@ -1,9 +1,7 @@
 //! Metrics of node and manager in Prometheus' text format. Names that begin with `swarm_` are
 //! Docker's own.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType};
 use prometheus::{
@@ -12,17 +10,15 @@ use prometheus::{
 };
 use swarmnet_agent::debug::load::{Asked, Load};
 use swarmnet_agent::metrics::{AgentMetrics, PeerMetrics, QueueMetrics};
+use swarmnet_diagnostics::flow_series::{self, DESTINATIONS_MAX, SERIES_MAX};
 use swarmnet_manager::metrics::ManagerMetrics;
 use swarmnet_manager::metrics::starts::{BOUNDS, Starts};
 use swarmnet_model::Timestamp;
 use swarmnet_model::diagnostics::floating::FloatingAddress;
-use swarmnet_model::diagnostics::flows::Verdict;
 use swarmnet_model::diagnostics::health::Severity;
 
+use crate::daemon::port_metrics;
 use crate::daemon::scraped_health::CheckedHealth;
-
-/// Most flows with series of their own.
-const FLOW_SERIES_MAX: usize = 1_000;
 
 /// Returns the metrics as text.
 ///
@@ -56,6 +52,7 @@ pub(crate) fn render(
         metrics.of_health(health)?;
     }
     let mut families = metrics.0.gather();
+    families.extend(port_metrics::families(load)?);
     families.extend(manager.map(|manager| starts(&manager.starts)));
     let mut text = Vec::new();
     TextEncoder::new().encode(&families, &mut text)?;
@@ -197,7 +194,8 @@ impl Metrics {
         self.counter("swarmnet_flow_lost_connections_total", help, load.flows.lost)?;
         let family = |name: &str, what: &str| {
             let help = format!(
-                "{what} of this node's top {FLOW_SERIES_MAX} flows by connections, excluding allowed egress"
+                "{what} of this node's top {SERIES_MAX} flows of each kind: allowed egress ({DESTINATIONS_MAX} \
+                 destinations per caller), published ports (caller clients/all), and all others"
             );
             IntCounterVec::new(Opts::new(name, help), &["caller", "callee", "port", "verdict"])
         };
@@ -205,17 +203,7 @@ impl Metrics {
             family("swarmnet_flow_connections_total", "Connections")?,
             family("swarmnet_flow_bytes_total", "Estimated bytes")?,
         );
-        // Each address on the internet would be a series.
-        let mut flows: Vec<_> = load
-            .flows
-            .flows
-            .iter()
-            .filter(|it| {
-                it.id.verdict != Verdict::Allowed || it.id.callee.parse::<IpAddr>().is_err()
-            })
-            .collect();
-        flows.sort_by_key(|flow| Reverse(flow.connections));
-        for flow in flows.into_iter().take(FLOW_SERIES_MAX) {
+        for flow in flow_series::select(&load.flows) {
             let labels =
                 [&flow.id.caller, &flow.id.callee, &flow.id.port_text(), flow.id.verdict.as_str()];
             connections.with_label_values(&labels).inc_by(flow.connections);
@@ -381,8 +369,9 @@ fn unix_seconds(time: Timestamp) -> u64 {
 #[cfg(test)]
 mod tests {
     use swarmnet_model::FindingCode;
-    use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows};
+    use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows, Verdict};
     use swarmnet_model::diagnostics::health::Finding;
+    use swarmnet_model::diagnostics::task_ports::{Failure, PortFigures};
     use swarmnet_model::labels::bandwidth::{Direction, Rate};
 
     use super::*;
@@ -416,6 +405,12 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\n{text}");
         }
+    }
+
+    fn timed_port() -> PortFigures {
+        let mut figures = PortFigures::default();
+        figures.response_times.buckets[1] = 1;
+        figures
     }
 
     /// Returns a sample for each metric of an agent.
@@ -474,6 +469,8 @@ mod tests {
             services: [(String::new(), Asked::default())].into(),
             fill: vec![("", 0.0)],
             verdicts: vec![("", 0)],
+            ports: [(Default::default(), timed_port())].into(),
+            ejections: [(Default::default(), Failure::Resets)].into(),
             flows,
         };
         let mut checked = CheckedHealth::default();

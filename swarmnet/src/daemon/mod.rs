@@ -12,6 +12,7 @@ pub(crate) mod control_plane;
 mod events;
 mod floating_history;
 pub(crate) mod metrics;
+mod port_metrics;
 mod scraped_health;
 mod usage;
 

@@ -112,6 +112,7 @@ pub(crate) const CASES: &[Case] = &[
     full("policy_is_written_from_observed_traffic", OwnLab(policy::page::is_written_from_observed_traffic)),
     full("policy_holds_for_every_kind_of_caller", Destructive(policy::rules::hold_for_every_kind_of_caller)),
     gate("policy_labels_mean_what_they_say", Shared(policy::trust::labels_mean_what_they_say)).also_with(Mixed),
+    full("flows_count_a_download_at_both_ends", Shared(policy::outside::a_download_counts_at_both_ends)),
     full("policy_allows_egress_by_name", Destructive(policy::names::allow_egress)),
     full("policy_ends_open_connections_within_a_second", Shared(policy::rules::end_open_connections_within_a_second)).timed(),
     full("policy_has_no_wrong_verdict_under_churn", Destructive(policy::churn::no_verdict_is_wrong)),

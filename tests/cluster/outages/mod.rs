@@ -1,6 +1,7 @@
 //! Stalls and deaths of nodes, and busy neighbours, as the clients of services see them.
 
 pub(crate) mod crowd;
+pub(crate) mod ejection;
 pub(crate) mod resets;
 pub(crate) mod silence;
 pub(crate) mod stalls;
@@ -18,6 +19,7 @@ pub(crate) const CASES: &[Case] = &[
     full("silence_moves_datagrams_without_a_daemon", Destructive(silence::moves_datagrams_without_a_daemon)).alone(),
     full("silence_takes_names_away", Destructive(silence::takes_names_away_but_a_stalled_daemon_does_not)).timed(),
     full("silence_is_not_caused_by_a_task", Shared(silence::is_not_caused_by_a_task_that_does_not_answer)),
+    full("ejection_avoids_a_resetting_replica", Shared(ejection::avoids_a_resetting_replica)).timed(),
     full("stalls_restart_no_task", OwnLab(stalls::restart_no_task)).timed(),
     full("idle_connections_get_every_push", Destructive(crowd::idle_connections_get_every_push)).alone(),
 ];

@@ -19,9 +19,11 @@ pub enum Unit {
     /// Percent of one CPU.
     Percent,
     Mebibytes,
+    /// Percent of all requests.
+    Share,
 }
 
-const SYMBOLS: [(Unit, &str); 7] = [
+const SYMBOLS: [(Unit, &str); 8] = [
     (Unit::Milliseconds, "ms"),
     (Unit::Microseconds, "µs"),
     (Unit::Instructions, "instructions"),
@@ -29,6 +31,7 @@ const SYMBOLS: [(Unit, &str); 7] = [
     (Unit::GigabitPerSecond, "Gbit/s"),
     (Unit::Percent, "% CPU"),
     (Unit::Mebibytes, "MiB"),
+    (Unit::Share, "%"),
 ];
 
 impl Unit {

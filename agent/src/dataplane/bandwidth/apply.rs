@@ -9,6 +9,7 @@ use super::plan::Action;
 use super::{HostSide, Pair, device_name, hook, support};
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::map_entries::changes::Edit;
+use crate::dataplane::sandbox::GATEWAY_PREFIX;
 use crate::netlink::link::VethEnd;
 use crate::netlink::queue::{remove_classes, remove_queue, set_queue};
 use crate::netlink::sysctl;
@@ -79,7 +80,8 @@ fn set_egress_program(kernel: &Kernel, ifindex: u32, is_wanted: bool) -> Result<
     let Some(link) = kernel.snapshot.links.values().find(|link| link.index == ifindex) else {
         return Ok(());
     };
-    if is_wanted {
+    // On a gateway, the program also counts replies.
+    if is_wanted || link.name.starts_with(GATEWAY_PREFIX) {
         kernel.plane.attach(Hook::TaskEgress, &link.name, ifindex)?;
     } else {
         kernel.plane.detach(Hook::TaskEgress, &link.name, ifindex)?;

@@ -10,6 +10,7 @@ use swarmnet_model::labels::bandwidth::{Direction, Rate};
 
 use super::{HostSide, Pair, State, device_name, pair_of};
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::sandbox::GATEWAY_PREFIX;
 use crate::netlink::link::Link;
 use crate::netlink::queue::{Queue, Ticks};
 
@@ -42,7 +43,11 @@ pub fn desired(inputs: &Inputs) -> State {
         let pair = Pair { queues: queues.collect(), is_ready: true };
         // The devices of a new pair have no index yet, so its host sides follow in the next round.
         if let Some(side) = host_side(&name, &pair, &inputs.snapshot.links) {
-            state.host_sides.extend(links.iter().map(|link| (link.index, side.clone())));
+            for link in links {
+                let has_egress_program =
+                    side.has_egress_program || link.name.starts_with(GATEWAY_PREFIX);
+                state.host_sides.insert(link.index, HostSide { has_egress_program, ..side });
+            }
         }
         state.pairs.insert(name, pair);
     }

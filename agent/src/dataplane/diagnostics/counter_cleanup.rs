@@ -14,6 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::refusals::has_refused_client;
+use super::task_ports;
 
 /// Time from a new view to the sweep, in which removed containers usually end.
 const DELAY: Duration = Duration::from_secs(5);
@@ -31,7 +32,11 @@ pub(crate) async fn run(
         }
         sleep(DELAY).await;
         let Some(maps) = loaded.borrow().clone() else { continue };
-        let sweep = move || sweep_services(&maps).and_then(|()| sweep_traffic(&maps));
+        let sweep = move || {
+            sweep_services(&maps)?;
+            sweep_traffic(&maps)?;
+            task_ports::sweep(&maps)
+        };
         if let Ok(Err(error)) = spawn_blocking(sweep).await {
             tracing::warn!(%error, "cannot remove unused counters; trying again later");
         }

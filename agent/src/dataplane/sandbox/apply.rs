@@ -41,6 +41,9 @@ async fn shape(kernel: &Kernel, name: &str, side: &HostSide) -> Result<(), Apply
     }
     sysctl::disable_ipv6(name).map_err(ApplyError::Sysctl)?;
     kernel.plane.attach(hook, name, ifindex)?;
+    if hook == Hook::Gateway {
+        kernel.plane.attach(Hook::TaskEgress, name, ifindex)?;
+    }
     if known.is_none_or(|link| !link.up) {
         netlink.set_up(ifindex).await?;
     }
@@ -66,5 +69,7 @@ async fn remove(kernel: &Kernel, name: &str) -> Result<(), ApplyError> {
         kernel.plane.detach(hook, name, link.index)?;
     }
     kernel.netlink.delete_link(link.index).await?;
+    // Without its device, the link is released at once.
+    kernel.plane.detach(Hook::TaskEgress, name, link.index)?;
     Ok(())
 }

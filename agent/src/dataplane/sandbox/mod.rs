@@ -70,7 +70,7 @@ pub struct HostSide {
     pub gateway: bool,
     pub up: bool,
     pub mac: Mac,
-    /// True if the device carries our program.
+    /// True if the device carries our program; a gateway also needs that of its egress.
     pub program: bool,
     /// Route and neighbour of the far side; only for gateways.
     pub reach: Option<GatewayRoute>,

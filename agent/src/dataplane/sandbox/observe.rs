@@ -34,7 +34,8 @@ fn host_side(kernel: &Kernel, link: &Link, hook: Hook) -> HostSide {
         gateway: hook == Hook::Gateway,
         up: link.up,
         mac: link.mac,
-        program: kernel.has_program(hook, link.index),
+        program: kernel.has_program(hook, link.index)
+            && (hook != Hook::Gateway || kernel.has_program(Hook::TaskEgress, link.index)),
         reach: reach(kernel, link.index),
     }
 }

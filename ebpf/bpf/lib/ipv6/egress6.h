@@ -65,6 +65,21 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 	return rc;
 }
 
+/* Counts an IPv6 packet of the host's stack for a task, as `count_egress_reply` does. */
+static __noinline int count_egress_reply6(struct __sk_buff *skb, __u32 ifindex)
+{
+	__u32 bytes = sampled_bytes(skb->len, sample_random(), 0);
+	struct egress_key called = {};
+	struct pkt6 p;
+
+	if (!bytes || !parse6(skb, L3, &p))
+		return 0;
+	called.proto = p.proto == NEXT_ICMP6 ? IPPROTO_ICMP : p.proto;
+	called.port = called_port(called.proto, p.sport);
+	called.addr = p.ip.src;
+	return add_egress_reply(&called, ifindex, bytes);
+}
+
 /* Sends a packet of the host's stack to the task with its destination address; PASS_ON for other addresses. */
 static __noinline int ingress6(struct __sk_buff *skb)
 {
@@ -81,6 +96,7 @@ static __noinline int ingress6(struct __sk_buff *skb)
 	ifc = table_lookup(ifaces, &ifindex);
 	if (!ifc || !(ifc->flags & IFACE_IPV6) || ifc->addr != task)
 		DROP(DROP_NO_ENDPOINT);
+	count_egress_reply6(skb, ifindex);
 	return to_peer(skb, ifindex, ifc->mac);
 }
 

@@ -11,5 +11,5 @@ mod routing;
 pub mod stats;
 pub mod status;
 pub mod table;
-mod tasks;
+pub(crate) mod tasks;
 pub mod untrusted;

@@ -2,6 +2,7 @@
 
 pub(crate) mod churn;
 pub(crate) mod names;
+pub(crate) mod outside;
 pub(crate) mod page;
 pub(crate) mod rules;
 pub(crate) mod trust;
