@@ -130,10 +130,10 @@ impl PluginServer {
     }
 }
 
-pub(crate) fn open_journal(directory: &Path) -> std::io::Result<Arc<JournalFile>> {
+pub(crate) fn open_journal(state_dir: &Path) -> std::io::Result<Arc<JournalFile>> {
     // Devices and pins do not survive a reboot.
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
-    JournalFile::open(directory.join(JOURNAL), boot_id.trim()).map(Arc::new)
+    JournalFile::open(state_dir.join("agent").join(JOURNAL), boot_id.trim()).map(Arc::new)
 }
 
 #[async_trait]

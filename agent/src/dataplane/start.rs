@@ -54,8 +54,7 @@ impl DataPlane {
     }
 
     async fn start_parts(config: DataPlaneConfig) -> Result<Self, DataPlaneError> {
-        let journal =
-            open_journal(&config.state_dir.join("agent")).map_err(DataPlaneError::State)?;
+        let journal = open_journal(&config.state_dir).map_err(DataPlaneError::State)?;
         let (pool, led) = gateway_pool::open(&journal.read(), config.gateway_pool).await?;
         let kernel_config = config.kernel_config(pool);
         let ban_file = kernel_config.loader.bans.clone();

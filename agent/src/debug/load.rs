@@ -16,6 +16,8 @@ use crate::dataplane::inputs::numbers::ServiceKey;
 
 /// Most ports of tasks with series of their own.
 const PORTS_MAX: usize = 200;
+/// Refusals from which a port that never served has metrics, so that a scan creates no series.
+const REFUSALS_MIN: u64 = 3;
 
 /// Load figures of this node's data plane.
 #[derive(Clone, Debug, Default)]
@@ -78,7 +80,11 @@ pub fn load(bpffs: &Path, state_dir: &Path) -> Result<Load, DebugError> {
         .zip(Verdict::ALL)
         .map(|(index, it)| Ok((it.as_str(), flows::total(&evidence, index)?)));
     let verdicts = verdicts.collect::<Result<_, DebugError>>()?;
-    let ports = task_ports::read(&evidence.maps, &evidence.view)?.into_iter().take(PORTS_MAX);
+    let mut ports = task_ports::read(&evidence.maps, &evidence.view)?;
+    ports.retain(|(_, figures)| {
+        figures.connections > figures.refused || figures.refused >= REFUSALS_MIN
+    });
+    let ports = ports.into_iter().take(PORTS_MAX);
     let ports = ports.map(|(task, figures)| (task_port(&evidence, &task, figures.port), figures));
     let ejections = ejection::by_task(&ejection::in_force(&evidence.maps)?, &evidence.numbers);
     let ejections = ejections

@@ -35,10 +35,10 @@ impl SecretMask {
     pub(super) fn of_environment(variables: &[String]) -> Self {
         let mut mask = Self::default();
         for (name, value) in variables.iter().filter_map(|variable| variable.split_once('=')) {
-            // A template gets its value from the task's secrets.
-            let is_literal = !value.contains("{{") && !matches!(value, "true" | "false");
-            if is_literal && is_secret_name(name) {
-                mask.add(value.as_bytes());
+            // What a template adds is public, or comes from the task's secrets.
+            let literal = value.split("{{").next().unwrap_or_default();
+            if is_secret_name(name) && !matches!(literal, "true" | "false") {
+                mask.add(literal.as_bytes());
             }
         }
         mask

@@ -124,7 +124,8 @@ CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const
 		return stream ? RESET : RESELECT;
 	if (!stream && health_of(b->node) >= (is_syn(p) || !(v->flags & CT_SEEN_REPLY) ? NODE_SILENT : NODE_LOST))
 		return RESELECT;
-	if (is_syn(p) && is_ejected(id, k->dir == CT_VIP_FWD ? k->dport : v->new_server_port))
+	if (is_syn(p) && !(v->flags & CT_SEEN_REPLY) &&
+	    is_ejected(id, k->dir == CT_VIP_FWD ? k->dport : v->new_server_port))
 		return RESELECT;
 	if (b->state == BE_DRAINING)
 		return is_syn(p) ? RESELECT : USE;

@@ -10,7 +10,9 @@ use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
 use swarmnet_model::limits::WITHDRAW_BOUND;
 use swarmnet_model::rules::stop_delay::{stop_delay, stop_time};
 use swarmnet_model::task::restart::RestartCondition;
-use swarmnet_model::{Call, DesiredState, Feature, NodeId, Tables, Task, TaskState};
+use swarmnet_model::{
+    Availability, Call, DesiredState, Feature, Node, NodeId, Tables, Task, TaskState,
+};
 use tokio::time::{sleep, timeout};
 
 use super::remote_container::{check_access, container, is_local, is_task_name, newest};
@@ -38,8 +40,7 @@ pub(crate) async fn answer(x: &Exchange) -> Result<Option<Response<Body>>, ApiEr
         return Ok(None);
     }
     let Some(tables) = app.control.known_tables() else { return Ok(None) };
-    let found = newest(tables.tasks.values().map(|task| &**task), name);
-    let Some(task) = found else { return Ok(None) };
+    let Some(task) = named_task(&tables, name) else { return Ok(None) };
     let Some(node) = &task.node_id else { return Ok(None) };
     // A standalone container may be called `web.1`, too.
     if name != task.container_name() && is_local(app, name).await {
@@ -50,7 +51,7 @@ pub(crate) async fn answer(x: &Exchange) -> Result<Option<Response<Body>>, ApiEr
         check_access(x)?;
     }
     if verb == "restart" {
-        check_restart(task)?;
+        check_restart(&tables, task)?;
     } else if task.status.state.is_terminal() {
         return reply::empty(StatusCode::NOT_MODIFIED).map(Some);
     }
@@ -69,13 +70,23 @@ pub(crate) async fn answer(x: &Exchange) -> Result<Option<Response<Body>>, ApiEr
     reply::empty(StatusCode::NO_CONTENT).map(Some)
 }
 
+/// Returns the task of that name. One that is still stopping comes before its prepared successor.
+fn named_task<'a>(tables: &'a Tables, name: &str) -> Option<&'a Task> {
+    let all = || tables.tasks.values().map(|task| &**task);
+    let runs = |task: &&Task| task.status.state == TaskState::Running && !tables.is_lost(task);
+    newest(all().filter(runs), name).or_else(|| newest(all(), name))
+}
+
 /// Refuses the restart of a task that would get no successor.
-fn check_restart(task: &Task) -> Result<(), ApiError> {
+fn check_restart(tables: &Tables, task: &Task) -> Result<(), ApiError> {
     let condition = task.spec.restart.clone().unwrap_or_default().condition;
+    let is_paused = |node: &Node| node.spec.availability != Availability::Active;
     let cause = if task.status.state.is_terminal() {
         "it has ended"
     } else if condition == RestartCondition::None {
         "its restart condition is none"
+    } else if task.slot == 0 && tables.node_of(task).is_some_and(is_paused) {
+        "its node takes no new tasks"
     } else {
         return Ok(());
     };
@@ -122,7 +133,11 @@ async fn await_end(
         Some(_) | None => Some(true),
     };
     if let Some(grace) = grace {
-        let limit = (WITHDRAW_BOUND + stop_delay(tables, task).time).saturating_add(grace);
+        let delay = stop_delay(tables, task);
+        let mut siblings = tables.tasks.of(&task.service_id).filter(|other| other.id != task.id);
+        let is_delayed = !delay.needs_sibling || siblings.any(|other| tables.serves(other));
+        let signalled = if is_delayed { WITHDRAW_BOUND + delay.time } else { WITHDRAW_BOUND };
+        let limit = signalled.saturating_add(grace);
         if wait(app, limit, has_ended).await.is_none() {
             kill(app, task, node).await?;
         }
@@ -203,10 +218,13 @@ mod tests {
 
     #[test]
     fn a_task_that_would_get_no_successor_is_not_restarted() {
+        let tables = Tables::default();
         let mut task = testing::task("t1", "web");
-        assert!(check_restart(&task).is_ok());
+        assert!(check_restart(&tables, &task).is_ok());
         task.spec.restart =
             Some(RestartPolicy { condition: RestartCondition::None, ..RestartPolicy::default() });
-        assert!(check_restart(&task).unwrap_err().message().contains("update --force web"));
+        assert!(
+            check_restart(&tables, &task).unwrap_err().message().contains("update --force web")
+        );
     }
 }

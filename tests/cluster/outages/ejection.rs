@@ -39,7 +39,7 @@ pub(crate) fn avoids_a_resetting_replica(lab: &Lab) {
     let loads = [by_vip.load(), by_mesh.load()];
     wait_for("the return", || !status(lab).contains("replica-failing"));
     for load in loads {
-        load.finish().assert_no_failure("the return");
+        load.assert_no_failure("the return");
     }
     assert_contains(&lab.sh("master", "swarmnet status api").text(), "; response time ");
 }

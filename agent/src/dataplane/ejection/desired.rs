@@ -116,6 +116,11 @@ fn own_failures(
     for call in calls.iter().filter(is_recent).filter(|call| call.has_failed()) {
         serving.remove(&(call.caller, call.backend));
     }
+    // A replica may reject one caller, as a ban does. While there are others, it must fail one of them, too.
+    let is_one_caller = failures.iter().all(|call| call.caller == first.caller);
+    if is_one_caller && serving.iter().any(|(caller, _)| *caller != first.caller) {
+        return Vec::new();
+    }
     let mut majorities: BTreeMap<u32, i32> = BTreeMap::new();
     for pair @ (caller, sibling) in serving.union(&failing) {
         if !is_ejected(*sibling) {

@@ -99,6 +99,16 @@ fn a_rejected_caller_ejects_nothing_and_protects_no_replica() {
 }
 
 #[test]
+fn one_caller_among_others_ejects_nothing() {
+    let mut node = Node::with_replicas(3);
+    for _ in 0..5 {
+        assert_eq!(node.call(CALLER, 80, ".x."), [0; 0]);
+        assert_eq!(node.call(CALLER + 1, 80, ".-."), [0; 0]);
+    }
+    assert_eq!(node.call(CALLER + 1, 80, ".x."), [2]);
+}
+
+#[test]
 fn a_scan_of_closed_ports_does_not_delay_an_ejection() {
     let mut node = Node::with_replicas(3);
     node.call(CALLER, 80, ".x. .x.");

@@ -32,7 +32,7 @@ impl Standby {
     /// # Errors
     /// The journal cannot be read, or the kernel gives no netlink socket.
     pub fn open(state_dir: &Path) -> Result<Self, DataPlaneError> {
-        let journal = open_journal(&state_dir.join("agent")).map_err(DataPlaneError::State)?;
+        let journal = open_journal(state_dir).map_err(DataPlaneError::State)?;
         Ok(Self { journal, netlink: Netlink::open()? })
     }
 

@@ -19,6 +19,7 @@ use swarmnet_model::{CallError, Tables, Version};
 use swarmnet_volumes::coordinator::listed;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::state::{State, StateSource, state};
 use super::{check, traffic};
@@ -58,8 +59,14 @@ pub(super) async fn stream(x: Exchange) -> Answer {
     Ok(response)
 }
 
-/// Adds `None` after the last event.
+/// Adds `None` after the last event. Each event is made in a task of its own: the body of a stalled reader is not
+/// polled, and must hold no lock that other readers need.
 fn with_end(events: BoxStream<'static, Bytes>) -> BoxStream<'static, Option<Bytes>> {
+    let events = unfold(events, |events| async move {
+        let making = AbortOnDropHandle::new(tokio::spawn(StreamExt::into_future(events)));
+        let (event, rest) = making.await.ok()?;
+        Some((event?, rest))
+    });
     events.map(Some).chain(once(ready(None))).boxed()
 }
 

@@ -25,7 +25,7 @@ use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 
 use super::to_page;
-use super::wrong_passwords::WrongPasswords;
+use super::wrong_passwords::{Attempt, WrongPasswords};
 use crate::body::{self, Body};
 use crate::engine::exchange;
 use crate::error::ApiError;
@@ -36,8 +36,9 @@ use crate::reply::{self, Answer};
 
 /// Delay after a wrong password, against guessing.
 const WRONG_PASSWORD_DELAY: Duration = Duration::from_secs(1);
-/// Most open requests of an HTTP/2 connection, which all tabs of a browser share. A tab has two.
-const STREAMS_MAX: u32 = 100;
+/// Most open requests of an HTTP/2 connection, which all tabs of a browser share. A tab has two. Each takes a
+/// connection to the API socket, so all clients together must stay well below its limit.
+const STREAMS_MAX: u32 = 32;
 
 /// Checks passwords, and passes requests for the web UI on to the API socket.
 pub struct WebUiGate {
@@ -94,26 +95,29 @@ impl WebUiGate {
     ) -> Result<Response<Body>, Infallible> {
         let is_right = self.knows(&request);
         let wrong = (!is_right).then(|| self.hasher.hash_one(request.headers().get(AUTHORIZATION)));
-        let answer = if !request.headers().contains_key(AUTHORIZATION) {
-            ask_for_password()
-        } else if !self.admit(client, wrong) {
-            Err(ApiError::new(
+        let has_password = request.headers().contains_key(AUTHORIZATION);
+        let answer = match has_password.then(|| self.count(client, wrong)) {
+            None => ask_for_password(),
+            Some(Attempt::Right) => self.pass(&request).await,
+            Some(Attempt::LockedOut) => Err(ApiError::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 "too many wrong passwords; try again in a minute",
-            ))
-        } else if is_right {
-            self.pass(&request).await
-        } else {
-            tracing::warn!(%client, "wrong password for the web UI; the request is refused");
-            sleep(WRONG_PASSWORD_DELAY).await;
-            ask_for_password()
+            )),
+            Some(attempt @ (Attempt::Wrong | Attempt::WrongAgain)) => {
+                // Repetitions have no limit, so they would flood the log.
+                if attempt == Attempt::Wrong {
+                    tracing::warn!(%client, "wrong password for the web UI; the request is refused");
+                }
+                sleep(WRONG_PASSWORD_DELAY).await;
+                ask_for_password()
+            }
         };
         Ok(answer.unwrap_or_else(|error| reply::error(&error)))
     }
 
-    fn admit(&self, client: IpAddr, wrong: Option<u64>) -> bool {
+    fn count(&self, client: IpAddr, wrong: Option<u64>) -> Attempt {
         let mut attempts = self.wrong_passwords.lock().unwrap_or_else(PoisonError::into_inner);
-        attempts.admit(client, wrong, Instant::now())
+        attempts.count(client, wrong, Instant::now())
     }
 
     fn knows(&self, request: &Request<Incoming>) -> bool {

@@ -17,20 +17,27 @@ const IPV6_NETWORK: u128 = u128::MAX << 64;
 #[derive(Default)]
 pub(super) struct WrongPasswords(BTreeMap<IpAddr, (Instant, BTreeSet<u64>)>);
 
+/// Result of counting an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// The client has to wait, and must not learn whether it was right.
+    LockedOut,
+    Right,
+    Wrong,
+    WrongAgain,
+}
+
 impl WrongPasswords {
-    /// Counts an attempt; `wrong` is the hash of a wrong password. Returns false if the client has to wait, and
-    /// must not learn whether it was right.
-    pub(super) fn admit(&mut self, client: IpAddr, wrong: Option<u64>, now: Instant) -> bool {
+    /// Counts an attempt; `wrong` is the hash of a wrong password.
+    pub(super) fn count(&mut self, client: IpAddr, wrong: Option<u64>, now: Instant) -> Attempt {
         self.0.retain(|_, (start, _)| now.duration_since(*start) < WINDOW);
         let key = self.key_of(client);
         if self.0.get(&key).is_some_and(|(_, failures)| failures.len() >= FAILURES_MAX) {
-            return false;
+            return Attempt::LockedOut;
         }
-        if let Some(hash) = wrong {
-            let (_, failures) = self.0.entry(key).or_insert((now, BTreeSet::new()));
-            failures.insert(hash);
-        }
-        true
+        let Some(hash) = wrong else { return Attempt::Right };
+        let (_, failures) = self.0.entry(key).or_insert((now, BTreeSet::new()));
+        if failures.insert(hash) { Attempt::Wrong } else { Attempt::WrongAgain }
     }
 
     fn key_of(&self, client: IpAddr) -> IpAddr {
@@ -50,8 +57,9 @@ mod tests {
     fn a_guessing_network_waits_and_others_do_not() {
         let now = Instant::now();
         let mut attempts = WrongPasswords::default();
-        let mut admit =
-            |client: &str, wrong, now| attempts.admit(client.parse().unwrap(), wrong, now);
+        let mut admit = |client: &str, wrong, now| {
+            attempts.count(client.parse().unwrap(), wrong, now) != Attempt::LockedOut
+        };
         for guess in (0..).take(FAILURES_MAX) {
             assert!(admit(&format!("2001:db8::{guess}"), Some(guess), now));
         }
@@ -65,9 +73,10 @@ mod tests {
         let now = Instant::now();
         let client = IpAddr::from([10, 0, 0, 1]);
         let mut attempts = WrongPasswords::default();
+        assert_eq!(attempts.count(client, Some(7), now), Attempt::Wrong);
         for _ in 0..FAILURES_MAX * 2 {
-            assert!(attempts.admit(client, Some(7), now));
+            assert_eq!(attempts.count(client, Some(7), now), Attempt::WrongAgain);
         }
-        assert!(attempts.admit(client, None, now));
+        assert_eq!(attempts.count(client, None, now), Attempt::Right);
     }
 }

@@ -8,7 +8,7 @@ use swarmnet_model::node::resources::NANO_CPUS;
 use swarmnet_model::rules::databases::is_data_folder;
 use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::{
-    Availability, Node, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
+    Availability, Feature, Node, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
 };
 
 use super::egress_source;
@@ -38,7 +38,10 @@ pub(super) fn of(evidence: &Evidence<'_>, task: &Task) -> Cause {
     } else {
         observed.filter(|output| output.is_oom_killed).map(|_| out_of_memory(task))
     };
-    let output = observed.and_then(|output| {
+    // The previous release does not mask the values of variables.
+    let is_masked =
+        evidence.tables.node_of(task).is_some_and(|node| node.supports(Feature::TaskStops));
+    let output = observed.filter(|_| is_masked).and_then(|output| {
         let check = output.health_check.iter().map(|text| format!("health check: {text}"));
         let log = output.last_log_line.iter().map(|text| format!("last log line: {text}"));
         check.chain(log).reduce(|check, log| format!("{check}; {log}"))

@@ -58,6 +58,18 @@ fn a_deaf_replica_is_blamed_and_not_its_caller() {
 }
 
 #[test]
+fn a_replica_that_serves_is_no_fault() {
+    let mut left_over = facts([serving(1), serving(1), serving(1)]);
+    let task = TaskId::from_text("t2");
+    left_over.ejections = vec![EjectedPort { task, port: 80, reason: Failure::Refuses }];
+    let recent_response_times = serving(1).recent_response_times;
+    let scanned = PortFigures { refused: 0, reset: 20, recent_response_times, ..refusing() };
+    for facts in [left_over, facts([serving(1), scanned, serving(1)])] {
+        assert_eq!(codes(&health(&three_replicas(), facts)), "");
+    }
+}
+
+#[test]
 fn failures_of_all_replicas_blame_none() {
     let mixed = || PortFigures { failed_seconds_ago: Some(2), ..serving(1) };
     for replicas in [[refusing(), refusing(), refusing()], [mixed(), refusing(), mixed()]] {

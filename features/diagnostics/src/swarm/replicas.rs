@@ -36,7 +36,9 @@ pub(super) fn findings(evidence: &Evidence<'_>) -> Vec<Finding> {
     }
     for ((id, port), (reason, nodes)) in &ejections {
         let Some(task) = evidence.tables.tasks.get(*id) else { continue };
-        if is_settled(evidence, task) {
+        // The task's node does not see ignored connections, so it cannot tell that they have ended.
+        let is_over = *reason != Failure::Ignores && has_recovered(evidence, task, *port);
+        if is_settled(evidence, task) && !is_over {
             findings.push(failing(evidence, task, *port, *reason, nodes));
         }
     }
@@ -46,7 +48,11 @@ pub(super) fn findings(evidence: &Evidence<'_>) -> Vec<Finding> {
     }
     for replicas in ports.values() {
         for &(task, figures) in failing_replicas(replicas) {
-            if is_settled(evidence, task) && !ejections.contains_key(&(&task.id, figures.port)) {
+            let is_ejected = ejections.contains_key(&(&task.id, figures.port));
+            if is_settled(evidence, task)
+                && !is_ejected
+                && !has_recovered(evidence, task, figures.port)
+            {
                 let resets = figures.reset > figures.refused;
                 let reason = if resets { Failure::Resets } else { Failure::Refuses };
                 findings.push(failing(evidence, task, figures.port, reason, &BTreeSet::new()));
@@ -74,7 +80,7 @@ pub(super) fn is_reported(evidence: &Evidence<'_>, task: &Task, port: u16) -> bo
     let mut replicas = evidence.ports.clone();
     replicas.retain(|(other, figures)| other.service_id == task.service_id && figures.port == port);
     let is_failing = failing_replicas(&replicas).iter().any(|(other, _)| other.id == task.id);
-    is_settled(evidence, task) && (is_ejected || is_failing)
+    is_settled(evidence, task) && (is_ejected || is_failing) && !has_recovered(evidence, task, port)
 }
 
 pub(super) fn remedy(task: &Task) -> String {
@@ -89,13 +95,29 @@ fn is_settled(evidence: &Evidence<'_>, task: &Task) -> bool {
     evidence.tables.serves(task) && evidence.now.since(task.updated_at) >= SETUP_TIME
 }
 
+/// True if a port has failed only while its task was starting, or has served since its last failure. An ejection
+/// outlasts that if its node has no caller for a trial.
+fn has_recovered(evidence: &Evidence<'_>, task: &Task, port: u16) -> bool {
+    let age = evidence.now.since(task.updated_at);
+    let is_in_setup = |seconds_ago: u32| age < SETUP_TIME + Duration::from_secs(seconds_ago.into());
+    let own =
+        evidence.ports.iter().find(|(other, figures)| other.id == task.id && figures.port == port);
+    own.is_some_and(|(_, figures)| {
+        figures.failed_seconds_ago.is_some_and(is_in_setup)
+            || figures.failures_in_row == 0 && figures.has_served_recently()
+    })
+}
+
 /// Returns the replicas that fail all new connections, unless those that serve also fail some.
 fn failing_replicas<'r, 'a>(replicas: &'r [Replica<'a>]) -> Vec<&'r Replica<'a>> {
-    let (failing, others): (Vec<_>, Vec<_>) = replicas.iter().partition(|(_, figures)| {
-        figures.has_failed_recently()
-            && figures.failures_in_row >= FAILURES_MIN
-            && figures.served_seconds_ago.is_none_or(|seconds| seconds >= UNSERVED_MIN_S)
-    });
+    let (failing, others): (Vec<&Replica<'a>>, Vec<_>) =
+        replicas.iter().partition(|(_, figures)| {
+            figures.has_failed_recently()
+                && figures.failures_in_row >= FAILURES_MIN
+                && figures.served_seconds_ago.is_none_or(|seconds| seconds >= UNSERVED_MIN_S)
+            // A scanner can provoke resets from a replica that is busy with open connections.
+            && (figures.refused >= figures.reset || figures.recent_response_times.samples() == 0)
+        });
     let mixed = others.iter().filter(|(_, figures)| figures.has_failed_recently()).count();
     let serving = others
         .iter()

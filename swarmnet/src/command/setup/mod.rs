@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, anyhow, ensure};
 use serde_json::json;
+use swarmnet_diagnostics::text::connectivity::ConnectivityText;
 use swarmnet_model::Connectivity;
 
 use self::apply::Setup;
@@ -30,7 +31,6 @@ use self::plan::Action;
 use self::progress::{PARALLEL, Progress};
 use self::release::Release;
 use self::ssh::{Host, SHORT};
-use super::connectivity::ConnectivityText;
 use crate::cli::SetupArgs;
 use crate::cli::output::stdout;
 
