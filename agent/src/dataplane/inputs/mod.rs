@@ -144,10 +144,14 @@ impl Inputs {
             || is_udp(self.node_rules.encryption_port()) && self.encrypts()
     }
 
-    /// True if this node needs the encrypted tunnel, for a network or for all traffic with a node.
+    /// True if the swarm asks for encryption, for a network or for all traffic with a node.
+    pub fn wants_encryption(&self) -> bool {
+        encryption_scope(&self.view) != EncryptionScope::Nothing || encrypts_nodes(&self.view)
+    }
+
+    /// True if this node opens the encrypted tunnel. This needs the whole view, not the part of a round.
     pub fn encrypts(&self) -> bool {
-        encryption_scope(&self.view) != EncryptionScope::Nothing
-            || encrypts_nodes(&self.view) && self.service_instead_of_tunnel().is_none()
+        self.wants_encryption() && self.service_instead_of_tunnel().is_none()
     }
 
     /// Returns the service that publishes the port of the encrypted tunnel. It keeps the port unless traffic already

@@ -75,7 +75,7 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
         state.nodes.insert(*index, node);
         state.peers.insert(node.addr, Peer { node: *index, ipv6: peer.addr.is_ipv6().into() });
     }
-    if inputs.encrypts() {
+    if inputs.wants_encryption() {
         add_encrypted_tunnels(inputs, &mut state.nodes);
     }
     let local = inputs.local_endpoints().map(|(endpoint, link)| (endpoint.vni, link.index));

@@ -25,7 +25,7 @@ use crate::host_ports::owners_file;
 use crate::host_ports::port_owners::{EPHEMERAL, Owner, PortId, PortOwners};
 use crate::host_ports::socket_programs::programs;
 use crate::managers::received_view::ReceivedView;
-use crate::netlink::diag_message::Listener;
+use crate::netlink::diag_message::{Listener, UDP};
 use crate::netlink::sock_diag::SockDiag;
 use crate::netlink::sysctl;
 
@@ -89,7 +89,11 @@ impl HostPorts {
             return;
         }
         self.scopes = PortScope::of_all(inputs);
-        let listeners = self.listeners(&published, &served);
+        let mut listeners = self.listeners(&published, &served);
+        // The socket of the encrypted tunnel is swarmnet's own, and may give way to a service.
+        let tunnel = kernel.snapshot.tunnel.as_ref().and_then(|tunnel| tunnel.wireguard.as_ref());
+        let tunnel_port = tunnel.map(|(_, device)| (UDP, device.port));
+        listeners.retain(|listener| Some((listener.protocol, listener.port)) != tunnel_port);
         self.follow_listeners(&published, &listeners).await;
         self.leave_owned_ports(rules);
         inputs.node_rules = Arc::clone(rules);

@@ -17,9 +17,8 @@ use serde::Serialize;
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::{CallError, Tables, Version};
 use swarmnet_volumes::coordinator::listed;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::state::{State, StateSource, state};
 use super::{check, traffic};
@@ -63,8 +62,9 @@ pub(super) async fn stream(x: Exchange) -> Answer {
 /// polled, and must hold no lock that other readers need.
 fn with_end(events: BoxStream<'static, Bytes>) -> BoxStream<'static, Option<Bytes>> {
     let events = unfold(events, |events| async move {
-        let making = AbortOnDropHandle::new(tokio::spawn(StreamExt::into_future(events)));
-        let (event, rest) = making.await.ok()?;
+        let mut making = JoinSet::new();
+        making.spawn(StreamExt::into_future(events));
+        let (event, rest) = making.join_next().await?.ok()?;
         Some((event?, rest))
     });
     events.map(Some).chain(once(ready(None))).boxed()
