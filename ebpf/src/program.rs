@@ -153,8 +153,8 @@ pub struct Options {
     pub sizes: BTreeMap<MapId, u32>,
     /// Gives new tables their full size at once.
     pub preallocate: bool,
-    /// Builds the programs' test variant: redirects are recorded in `test_out`, device and tunnel
-    /// key come from `test_in`. Never for real traffic.
+    /// Builds the programs' test variant: redirects are recorded in `test_run`, and device and
+    /// tunnel key come from there. Never for real traffic.
     pub test: bool,
 }
 

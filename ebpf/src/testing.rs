@@ -1,7 +1,7 @@
 //! Runs single programs on a frame (`BPF_PROG_TEST_RUN`), for tests and for packet traces.
 //!
 //! This needs [`crate::program::Options::test`] or [`Dataplane::for_traces`]: programs loaded so
-//! take device and tunnel key from map `test_in`, and write their action to map `test_out` instead
+//! take device and tunnel key from the map `test_run`, and write their action to it instead
 //! of redirecting the frame.
 
 use std::io;
@@ -49,12 +49,16 @@ pub struct ProgramSize {
     pub bytes: u32,
 }
 
+/// Elements of the map `test_run`.
+const TEST_IN: u32 = 0;
+const TEST_OUT: u32 = 1;
+
 /// Program that is prepared for test runs.
 #[derive(Debug)]
 pub struct TestRunner<'a> {
     program: BorrowedFd<'a>,
-    test_in: std::os::fd::OwnedFd,
-    test_out: std::os::fd::OwnedFd,
+    /// Map with a [`TestIn`] and a [`TestOut`], in elements that have the size of the latter.
+    test_run: std::os::fd::OwnedFd,
     checksum_complete: bool,
 }
 
@@ -67,8 +71,7 @@ impl Dataplane {
     /// The object lacks the program, or was loaded without [`crate::program::Options::test`].
     pub fn runner(&self, hook: Hook, checksum_complete: bool) -> io::Result<TestRunner<'_>> {
         let program = self.programs.get(hook.program()).ok_or(io::ErrorKind::NotFound)?.as_fd();
-        let (test_in, test_out) = (self.array("test_in")?, self.array("test_out")?);
-        Ok(TestRunner { program, test_in, test_out, checksum_complete })
+        Ok(TestRunner { program, test_run: self.array("test_run")?, checksum_complete })
     }
 
     /// Returns the sizes of all programs.
@@ -149,15 +152,15 @@ impl TestRunner<'_> {
     /// # Errors
     /// The kernel refused the run, or the packet's checksum is wrong afterwards.
     pub fn run(&self, arrival: &TestFrame) -> io::Result<RunOutcome> {
-        let key = 0_u32.as_bytes();
-        sys::map_update(self.test_in.as_fd(), key, arrival.input.as_bytes())?;
-        sys::map_update(self.test_out.as_fd(), key, TestOut::default().as_bytes())?;
+        let mut record = arrival.input.as_bytes().to_vec();
+        record.resize(size_of::<TestOut>(), 0);
+        sys::map_update(self.test_run.as_fd(), TEST_IN.as_bytes(), &record)?;
+        sys::map_update(self.test_run.as_fd(), TEST_OUT.as_bytes(), TestOut::default().as_bytes())?;
         let mode =
             TestMode { gso_size: arrival.gso_size, checksum_complete: self.checksum_complete };
         let run = test_run(self.program, &arrival.frame, mode)?;
-        let mut out = vec![0; size_of::<TestOut>()];
-        sys::map_lookup(self.test_out.as_fd(), key, &mut out)?;
-        let out = TestOut::from_bytes(&out).unwrap_or_default();
+        sys::map_lookup(self.test_run.as_fd(), TEST_OUT.as_bytes(), &mut record)?;
+        let out = TestOut::from_bytes(&record).unwrap_or_default();
         Ok(RunOutcome { verdict: run.retval, frame: run.data, out })
     }
 }

@@ -215,17 +215,7 @@ fn no_map_of_the_object_is_unknown_to_rust() {
     let mut theirs: Vec<&str> =
         maps.extra.chunks(3).map(|var| btf.get(var[0]).name.trim_end_matches("_outer")).collect();
     let mut ours: Vec<&str> = MapId::ALL.iter().map(|map| map.name()).collect();
-    ours.extend([
-        "bulk_flows",
-        "flow_periods",
-        "held_frame",
-        "inserts",
-        "last_hops",
-        "outcomes",
-        "scratch",
-        "test_in",
-        "test_out",
-    ]);
+    ours.extend(["bulk_flows", "inserts", "last_hops", "outcomes", "scratch", "test_run"]);
     theirs.sort_unstable();
     ours.sort_unstable();
     assert_eq!(theirs, ours);

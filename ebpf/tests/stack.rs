@@ -1,10 +1,10 @@
-//! Stack bytes and call frames of each program, read from its instructions. No privileges needed.
+//! Stack bytes, call frames and maps of each program, read from its instructions. No privileges needed.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, in its helpers too")]
 
 mod common;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use object::{Object as _, ObjectSection as _, ObjectSymbol as _, RelocationTarget, SymbolKind};
 use swarmnet_ebpf::refusal::compiler_of;
@@ -12,6 +12,8 @@ use swarmnet_ebpf::refusal::compiler_of;
 /// Limits that leave room for other compilers and for changes: the kernel allows 512 bytes and 8 frames.
 const BYTES_MAX: u32 = 384;
 const FRAMES_MAX: usize = 6;
+/// Limit of Linux 6.1, which counts the maps of dead code, too. The newest kernels take more.
+const MAPS_MAX: usize = 64;
 
 const FRAME_POINTER: u8 = 10;
 const ADD_CONSTANT: u8 = 0x07;
@@ -35,6 +37,7 @@ struct Function {
     name: String,
     frame_bytes: u32,
     callees: Vec<Address>,
+    maps: BTreeSet<Address>,
 }
 
 fn decode(code: &[u8]) -> impl Iterator<Item = Instruction> {
@@ -80,6 +83,17 @@ fn address_of(symbol: &object::Symbol<'_, '_>) -> Address {
     (symbol.section_index().unwrap().0, symbol.address())
 }
 
+/// Returns the map that a relocation names. Each section of constants is one map.
+fn map_of(file: &object::File<'_>, relocation: &object::Relocation) -> Option<Address> {
+    let RelocationTarget::Symbol(index) = relocation.target() else { return None };
+    let (section, offset) = address_of(&file.symbol_by_index(index).unwrap());
+    match file.section_by_index(object::SectionIndex(section)).unwrap().name().unwrap() {
+        ".text" => None,
+        ".maps" => Some((section, offset)),
+        _ => Some((section, 0)),
+    }
+}
+
 fn functions(object: &[u8]) -> BTreeMap<Address, Function> {
     let file = object::File::parse(object).unwrap();
     let read = |symbol: object::Symbol<'_, '_>| {
@@ -92,8 +106,11 @@ fn functions(object: &[u8]) -> BTreeMap<Address, Function> {
             .filter(|(_, it)| it.code == CALL && it.src == PSEUDO_CALL)
             .map(|(at, call)| callee(&file, (index, at), &call))
             .collect();
+        let own =
+            section.relocations().filter(|(at, _)| (start..start + symbol.size()).contains(at));
+        let maps = own.filter_map(|(_, relocation)| map_of(&file, &relocation)).collect();
         let name = symbol.name().unwrap().to_owned();
-        ((index, start), Function { name, frame_bytes: frame_bytes(code), callees })
+        ((index, start), Function { name, frame_bytes: frame_bytes(code), callees, maps })
     };
     file.symbols().filter(|symbol| symbol.kind() == SymbolKind::Text).map(read).collect()
 }
@@ -138,6 +155,18 @@ fn every_program_leaves_room_on_the_stack() {
         "over {BYTES_MAX} bytes or {FRAMES_MAX} frames:\n{}",
         faults.join("\n")
     );
+}
+
+#[test]
+fn no_program_uses_too_many_maps() {
+    let all = functions(&common::tested_object());
+    assert!(all.values().any(|function| !function.maps.is_empty()), "no maps were found");
+    for program in all.values().filter(|function| function.name.starts_with("sn_")) {
+        let reached = chains(&all, program).into_iter().flatten();
+        let count = reached.flat_map(|function| &function.maps).collect::<BTreeSet<_>>().len();
+        println!("{}: {count} of {MAPS_MAX} maps", program.name);
+        assert!(count <= MAPS_MAX, "{} uses {count} maps", program.name);
+    }
 }
 
 #[test]

@@ -104,7 +104,16 @@ struct callee { /* by the hash of an address and a port; callees with the same h
 	__u32 refused_at;
 };
 
-#define SWN_WATCHED_BITS 10
+#define SWN_WATCHED_BITS 11
+#define SWN_FLOW_PERIOD_BITS 11
+
+struct caches { /* in one map, because a program can use only 64 */
+	struct opening openings[1 << SWN_OPENING_BITS];
+	struct callee callees[1 << SWN_CALLEE_BITS];
+	__u32 watched[1 << SWN_WATCHED_BITS]; /* lib/ejection.h */
+	__u64 served_ports[65536 / 64];       /* a bit for each port in `port_stats` */
+	__u32 flow_periods[8 << SWN_FLOW_PERIOD_BITS]; /* by side and hash: the last period with a count (policy/flows.h) */
+};
 
 /* maps that the agent writes */
 PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
@@ -175,21 +184,11 @@ PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -
 PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connections that the agent has yet to copy */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct asked);
-PINNED_MAP(openings, ARRAY, 1 << SWN_OPENING_BITS, 0, __u32, struct opening);
-PINNED_MAP(callees, ARRAY, 1 << SWN_CALLEE_BITS, 0, __u32, struct callee);
-PINNED_MAP(watched, ARRAY, 1 << SWN_WATCHED_BITS, 0, __u32, __u32); /* lib/ejection.h */
-PINNED_MAP(served_ports, ARRAY, 65536 / 64, 0, __u32, __u64); /* a bit for each port in `port_stats` */
+PINNED_MAP(caches, ARRAY, 1, 0, __u32, struct caches);
 PINNED_MAP(port_stats, HASH, 4096, LAZY, struct port_stat_key, struct port_stat);
 
 /* later fragments that wait for the first one; the agent lets the table grow before it publishes a UDP port */
 GROWING_MAP(held, LRU, OF_AGENT, 0, struct held_key, struct held);
-
-struct {
-	__uint(type, PERCPU);
-	__uint(max_entries, 1);
-	__type(key, __u32);
-	__type(value, struct held);
-} held_frame SEC(".maps"); /* too large for the stack */
 
 /* Two flows with the same index, so that a request seldom shares the debt of a bulk flow. */
 struct flow_debts {
@@ -207,15 +206,6 @@ struct {
 	__type(key, __u32);
 	__type(value, struct flow_debts);
 } bulk_flows SEC(".maps");
-
-/* by side and hash of a flow: the last period with a count (lib/policy/flows.h); each daemon has its own */
-#define SWN_FLOW_PERIOD_BITS 11
-struct {
-	__uint(type, ARRAY);
-	__uint(max_entries, (FLOW_CLIENT + 1) << SWN_FLOW_PERIOD_BITS);
-	__type(key, __u32);
-	__type(value, __u32);
-} flow_periods SEC(".maps");
 
 struct last_hop {
 	__u64 mac;
@@ -244,19 +234,20 @@ struct {
 } outcomes SEC(".maps");
 
 /* tests only, never pinned */
-struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, 1);
-	__type(key, __u32);
-	__type(value, struct test_in);
-} test_in SEC(".maps");
+#define TEST_IN 0
+#define TEST_OUT 1
+
+union test_run {
+	struct test_in in;
+	struct test_out out;
+};
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, 1);
+	__uint(max_entries, TEST_OUT + 1);
 	__type(key, __u32);
-	__type(value, struct test_out);
-} test_out SEC(".maps");
+	__type(value, union test_run);
+} test_run SEC(".maps");
 
 /* Set at load and frozen, so that the verifier removes dead branches. */
 volatile const __u32 swn_test = RUN_REAL;

@@ -11,9 +11,10 @@
 /* Returns the second until which a port is watched; ports with the same hash share it. */
 static __always_inline __u32 *watch_of(__u32 vni, __be16 port)
 {
-	__u32 index = (vni << 16 ^ port) * 0x9e3779b1u >> (32 - SWN_WATCHED_BITS);
+	struct caches *state = the_caches();
+	__u64 index = ((__u64)vni << 16 ^ port) * 0x9e3779b97f4a7c15ull >> (64 - SWN_WATCHED_BITS);
 
-	return bpf_map_lookup_elem(&watched, &index);
+	return state ? &state->watched[index] : 0;
 }
 
 /* Returns the port if a connection to it has failed recently, else 0. */

@@ -12,6 +12,7 @@
 #define SWN_FRAG_H
 
 #include "lib/packet.h"
+#include "lib/scratch.h"
 
 #define FRAG_SECONDS 30 /* as long as Linux waits for the rest of a datagram */
 #define HELD_SECONDS 1  /* afterwards, another datagram may have the same identification */
@@ -31,8 +32,7 @@ static __noinline int put_frame(struct __sk_buff *skb, const struct held *h)
 static __always_inline struct held *copy_frame(struct __sk_buff *skb)
 {
 	__u64 len = skb->len;
-	__u32 zero = 0;
-	struct held *h = bpf_map_lookup_elem(&held_frame, &zero);
+	struct held *h = SCRATCH(SCRATCH_HELD, struct held);
 
 	if (!h || !is_within(&len, L3, SWN_HELD_LEN) || bpf_skb_load_bytes(skb, 0, h->frame, len))
 		return 0;

@@ -50,9 +50,9 @@ static __always_inline __u32 tag_of_hash(__u64 hash)
 
 static __always_inline struct callee *callee_of(__u32 scope, __u64 socket)
 {
-	__u32 index = scoped_hash(scope, socket) >> (64 - SWN_CALLEE_BITS);
+	struct caches *state = the_caches();
 
-	return bpf_map_lookup_elem(&callees, &index);
+	return state ? &state->callees[scoped_hash(scope, socket) >> (64 - SWN_CALLEE_BITS)] : 0;
 }
 
 /* Passes an outcome to the agent. Successes matter only beside failures, so a healthy port reports nothing. */
@@ -189,20 +189,18 @@ static __always_inline void follow_callee(struct opening *o, const struct pkt *p
 /* `ends` has the arguments `sender` and `node` of `follow` in its low and high half. */
 CHECKED_ONCE int follow_segment(const struct pkt *p, const struct xlate *x, __u32 scope, __u32 ends)
 {
+	struct caches *state = the_caches();
 	__u64 from, to, hash;
 	struct opening *o;
-	__u32 index, tag;
+	__u32 tag;
 
-	if (!p || is_traced())
+	if (!p || !state || is_traced())
 		return 0;
 	from = x ? socket_of(x->saddr, x->sport) : socket_of(p->src, p->sport);
 	to = x ? socket_of(x->daddr, x->dport) : socket_of(p->dst, p->dport);
 	hash = scoped_hash(scope, from + to); /* the same in both directions */
-	index = hash >> (64 - SWN_OPENING_BITS);
 	tag = tag_of_hash(hash);
-	o = bpf_map_lookup_elem(&openings, &index);
-	if (!o)
-		return 0;
+	o = &state->openings[hash >> (64 - SWN_OPENING_BITS)];
 	if (is_syn(p)) {
 		/* A task that listens only on IPv4 refuses the other half of a caller's connections. */
 		*o = (struct opening){ .callee = to, .tag = tag, .caller = p->v6 ? ~p->src : p->src, .state = OPENING_SENT };

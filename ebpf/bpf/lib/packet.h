@@ -96,11 +96,23 @@ static __always_inline struct conf *the_conf(void)
 	return bpf_map_lookup_elem(&conf, &zero);
 }
 
-static __always_inline struct test_in *the_test(void)
+/* The test and the barrier keep clang from adding a member's offset to a pointer that may be null. */
+static __always_inline struct caches *the_caches(void)
 {
 	__u32 zero = 0;
+	struct caches *state = bpf_map_lookup_elem(&caches, &zero);
 
-	return bpf_map_lookup_elem(&test_in, &zero);
+	if (!state)
+		return 0;
+	BARRIER(state);
+	return state;
+}
+
+static __always_inline struct test_in *the_test(void)
+{
+	__u32 index = TEST_IN;
+
+	return bpf_map_lookup_elem(&test_run, &index);
 }
 
 /* True in a packet trace, which must not change counters. */
@@ -112,9 +124,9 @@ static __always_inline int is_traced(void)
 /* Returns the record of the program's action in test builds and traces, else null. */
 static __always_inline struct test_out *the_note(void)
 {
-	__u32 zero = 0;
+	__u32 index = TEST_OUT;
 
-	return swn_test ? bpf_map_lookup_elem(&test_out, &zero) : 0;
+	return swn_test ? bpf_map_lookup_elem(&test_run, &index) : 0;
 }
 
 /* Returns the device on which the frame arrived. */

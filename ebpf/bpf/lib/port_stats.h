@@ -7,9 +7,9 @@
 
 static __always_inline __u64 *served_ports_word(__be16 port)
 {
-	__u32 index = port / 64;
+	struct caches *state = the_caches();
 
-	return bpf_map_lookup_elem(&served_ports, &index);
+	return state ? &state->served_ports[port / 64] : 0;
 }
 
 /* True if any task of this node has ever accepted a connection at this port. */

@@ -11,32 +11,27 @@
 
 #include "abi/maps.h"
 
-#define SCRATCH_BYTES 160
-
 /* Buffers of a CPU. Two functions of one call chain need different buffers. */
 enum scratch_slot {
 	SCRATCH_NEW_FLOW, /* functions that create a flow */
 	SCRATCH_LEAF,     /* functions that call no other user of a buffer */
+	SCRATCH_HELD,     /* a fragment on its way into the table `held` */
 	SCRATCH_SLOTS,
-};
-
-struct scratch {
-	__u64 words[SCRATCH_BYTES / 8];
 };
 
 struct {
 	__uint(type, PERCPU);
 	__uint(max_entries, SCRATCH_SLOTS);
 	__type(key, __u32);
-	__type(value, struct scratch);
+	__type(value, struct held); /* the largest user */
 } scratch SEC(".maps");
 
 /* Returns a buffer of this CPU as a pointer to `type`. The verifier demands a test for null. */
-#define SCRATCH(slot, type)                                           \
-	({                                                            \
-		_Static_assert(sizeof(type) <= SCRATCH_BYTES, #type); \
-		__u32 slot_ = (slot);                                 \
-		(type *)bpf_map_lookup_elem(&scratch, &slot_);        \
+#define SCRATCH(slot, type)                                                 \
+	({                                                                  \
+		_Static_assert(sizeof(type) <= sizeof(struct held), #type); \
+		__u32 slot_ = (slot);                                       \
+		(type *)bpf_map_lookup_elem(&scratch, &slot_);              \
 	})
 
 #endif /* SWN_SCRATCH_H */

@@ -285,14 +285,8 @@ maps! {
     ProbeStatsMap = "probe_stats" Array (0) 8_192, u32 => crate::abi::ProbeStats;
     /// Backends that get no new connections at a TCP port.
     Ejections = "ejections" Hash (NO_PREALLOC) 1_024, EjectionKey => Ejection;
-    /// Connections without an outcome, and timed requests. The agent does not read them.
-    Openings = "openings" Array (0) 4_096, u32 => [u64; 4];
-    /// Unanswered SYNs and rate limits, by the hash of a called port. The agent does not read them.
-    Callees = "callees" Array (0) 1_024, u32 => [u32; 6];
-    /// By the hash of a network and a port: the second until which it counts as failing.
-    Watched = "watched" Array (0) 1_024, u32 => u32;
-    /// Port numbers at which tasks of this node have accepted connections.
-    ServedPorts = "served_ports" Array (0) 1_024, u32 => u64;
+    /// Connections without an outcome, timed requests, failing ports and recent flows. The agent does not read them.
+    Caches = "caches" Array (0) 1, u32 => [[[u64; 32]; 32]; 29];
     /// Connections, failures and response times of the TCP ports of this node's tasks.
     PortStats = "port_stats" Hash (NO_PREALLOC) 4_096, PortStatKey => PortStat;
 }

@@ -36,12 +36,12 @@ static __always_inline int is_first_in_period(__u32 side, __u32 ends, __u32 prot
 {
 	__u32 period = bpf_jiffies64() >> PERIOD_SHIFT;
 	__u64 hash = (((__u64)ends << 32 | proto << 16 | port) * 0x9e3779b97f4a7c15ull ^ period) * 0xff51afd7ed558ccdull;
-	__u32 slot = side << SWN_FLOW_PERIOD_BITS | hash >> (64 - SWN_FLOW_PERIOD_BITS);
-	__u32 *last = bpf_map_lookup_elem(&flow_periods, &slot);
+	__u64 slot = side << SWN_FLOW_PERIOD_BITS | hash >> (64 - SWN_FLOW_PERIOD_BITS);
+	struct caches *state = the_caches();
 
-	if (!last || *last == period)
+	if (!state || !is_within(&slot, 0, (8 << SWN_FLOW_PERIOD_BITS) - 1) || state->flow_periods[slot] == period)
 		return 0;
-	*last = period;
+	state->flow_periods[slot] = period;
 	return 1;
 }
 
