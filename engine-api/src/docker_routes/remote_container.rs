@@ -104,7 +104,15 @@ fn is_container_id(name: &str) -> bool {
 async fn find(x: &Exchange, name: &str) -> Result<Option<(Option<NodeId>, String)>, ApiError> {
     let own = x.app.control.local_networks().view;
     let here = newest(tasks(&own).map(|assigned| &*assigned.task), name);
-    if let Some(task) = here.filter(|task| task.is_live()) {
+    let has_predecessor = |task: &Task| {
+        let tables = x.app.control.known_tables();
+        tables.is_some_and(|tables| {
+            named_task(&tables, name).is_some_and(|named| named.id != task.id)
+        })
+    };
+    if let Some(task) =
+        here.filter(|task| task.is_running() || task.is_live() && !has_predecessor(task))
+    {
         return Ok(Some((None, container(task))));
     }
     // A worker knows only the tasks of that worker.
@@ -112,7 +120,7 @@ async fn find(x: &Exchange, name: &str) -> Result<Option<(Option<NodeId>, String
         return Ok(None);
     }
     let tables = x.app.tables().await?;
-    let Some(task) = newest(tables.tasks.values().map(|task| &**task), name) else {
+    let Some(task) = named_task(&tables, name) else {
         return Ok(None);
     };
     let node = task
@@ -129,8 +137,15 @@ pub(super) fn container(task: &Task) -> String {
     known.filter(|id| !id.is_empty()).unwrap_or_else(|| task.container_name())
 }
 
+/// Returns the task of that name. One that is still stopping comes before its prepared successor.
+pub(super) fn named_task<'a>(tables: &'a Tables, name: &str) -> Option<&'a Task> {
+    let all = || tables.tasks.values().map(|task| &**task);
+    let runs = |task: &&Task| task.status.state == TaskState::Running && !tables.is_lost(task);
+    newest(all().filter(runs), name).or_else(|| newest(all(), name))
+}
+
 /// Returns the newest task of that name with a container; a running task comes first.
-pub(super) fn newest<'a>(tasks: impl Iterator<Item = &'a Task>, name: &str) -> Option<&'a Task> {
+fn newest<'a>(tasks: impl Iterator<Item = &'a Task>, name: &str) -> Option<&'a Task> {
     let named = tasks.filter(|task| task.name() == name || task.container_name() == name);
     let placed =
         named.filter(|task| task.node_id.is_some() && task.status.state > TaskState::Assigned);

@@ -15,7 +15,7 @@ use swarmnet_model::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::remote_container::{check_access, container, is_local, is_task_name, newest};
+use super::remote_container::{check_access, container, is_local, is_task_name, named_task};
 use crate::app::{App, Exchange};
 use crate::body::{self, Body};
 use crate::error::ApiError;
@@ -68,13 +68,6 @@ pub(crate) async fn answer(x: &Exchange) -> Result<Option<Response<Body>>, ApiEr
         await_successor(app, task).await?;
     }
     reply::empty(StatusCode::NO_CONTENT).map(Some)
-}
-
-/// Returns the task of that name. One that is still stopping comes before its prepared successor.
-fn named_task<'a>(tables: &'a Tables, name: &str) -> Option<&'a Task> {
-    let all = || tables.tasks.values().map(|task| &**task);
-    let runs = |task: &&Task| task.status.state == TaskState::Running && !tables.is_lost(task);
-    newest(all().filter(runs), name).or_else(|| newest(all(), name))
 }
 
 /// Refuses the restart of a task that would get no successor.

@@ -121,6 +121,7 @@ fn the_ports_of_the_swarm_itself_are_refused_but_no_update_fails_by_them() {
 #[test]
 fn the_port_of_the_encrypted_tunnel_is_refused_only_where_nodes_use_it() {
     let publish = |spec: &mut ServiceSpec| spec.endpoint.ports.push(port("7946:80/udp"));
+    let created = |nodes: &str, publish| created(&format!("{nodes}{GIVEN}"), publish);
     let refused = text(created("node a manager key=1\nnode b key=2", publish));
     assert!(refused.contains("the swarm needs it for encryption between its nodes"), "{refused}");
     assert!(created("node a manager\nnode b", publish).is_ok());
