@@ -20,6 +20,8 @@ const FAILING_UPDATE: &str =
 
 pub(crate) fn are_shown(lab: &Lab) {
     lab.form();
+    // The lab has no name server.
+    lab.ok("master", &["sh", "-c", "swarmnet settings set status.ignore name-servers-down"]);
     lab.create("--name everywhere --mode global whoami");
     let program = binaries().join("swarmnet-browser");
     let mut browser = lab.spawn("master", &[program.to_str().unwrap(), "faults"]);
