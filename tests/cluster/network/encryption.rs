@@ -125,6 +125,7 @@ pub(crate) fn a_public_node_joins_only_if_it_can_encrypt(engine: Engine) {
     if has_wireguard {
         joins_without_clear_text(lab, &join);
         block(lab, ENCRYPTION_PORT);
+        block(lab, ENCRYPTION_PORT);
     }
 
     run(lab, "master", NEVER);
@@ -148,6 +149,7 @@ fn joins_without_clear_text(lab: &Lab, join: &str) {
     }
     await_clean_status(lab);
     assert_contains(&lab.switch_nft("list table ip fault"), "counter packets 0 ");
+    lab.switch_nft("delete table ip fault");
     lab.docker("service rm early");
     run(lab, "node01", "docker swarm leave");
     // The second join finds the port free again.
