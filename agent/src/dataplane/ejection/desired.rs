@@ -12,6 +12,8 @@ use super::replicas::Replicas;
 const FAILURES_MIN: usize = 3;
 /// Shortest time from the first to the last of them, in which the siblings can show that they fail, too.
 const FAILING_MIN_MS: u64 = 300;
+/// The same if only one of several callers has failed.
+const FAILING_ONE_MIN_MS: u64 = 1_000;
 /// Time for which a failure keeps a sibling from counting as a serving one.
 const SIBLING_FAILURE_MS: u64 = 5_000;
 /// Shortest and longest time between two trials. In between, it is half the age of the ejection.
@@ -116,9 +118,11 @@ fn own_failures(
     for call in calls.iter().filter(is_recent).filter(|call| call.has_failed()) {
         serving.remove(&(call.caller, call.backend));
     }
-    // A replica may reject one caller, as a ban does. While there are others, it must fail one of them, too.
+    // A replica may reject one caller, as a ban does. Other callers get time to show that it serves them. They need
+    // not fail, because some never reach it.
     let is_one_caller = failures.iter().all(|call| call.caller == first.caller);
-    if is_one_caller && serving.iter().any(|(caller, _)| *caller != first.caller) {
+    let has_other_callers = serving.iter().any(|(caller, _)| *caller != first.caller);
+    if is_one_caller && has_other_callers && last.time_ms < first.time_ms + FAILING_ONE_MIN_MS {
         return Vec::new();
     }
     let mut majorities: BTreeMap<u32, i32> = BTreeMap::new();

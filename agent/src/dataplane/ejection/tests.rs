@@ -99,13 +99,25 @@ fn a_rejected_caller_ejects_nothing_and_protects_no_replica() {
 }
 
 #[test]
-fn one_caller_among_others_ejects_nothing() {
+fn one_caller_ejects_no_replica_that_serves_others() {
     let mut node = Node::with_replicas(3);
     for _ in 0..5 {
+        assert_eq!(node.call(CALLER + 1, 80, ".--"), [0; 0]);
         assert_eq!(node.call(CALLER, 80, ".x."), [0; 0]);
-        assert_eq!(node.call(CALLER + 1, 80, ".-."), [0; 0]);
+        assert_eq!(node.call(CALLER + 1, 80, ".--"), [0; 0]);
+        assert_eq!(node.call(CALLER, 80, ".x. .x."), [0; 0]);
+        assert_eq!(node.call(CALLER + 1, 80, "-.-"), [0; 0]);
     }
-    assert_eq!(node.call(CALLER + 1, 80, ".x."), [2]);
+}
+
+#[test]
+fn a_caller_that_never_reaches_a_replica_does_not_prevent_its_ejection() {
+    let mut node = Node::with_replicas(3);
+    for _ in 0..3 {
+        assert_eq!(node.call(CALLER, 80, ".x."), [0; 0]);
+        assert_eq!(node.call(CALLER + 1, 80, ".--"), [0; 0]);
+    }
+    assert_eq!(node.call(CALLER, 80, ".x."), [2]);
 }
 
 #[test]
