@@ -4,7 +4,7 @@
 //! the package in `bench/` measures swarmnet and its peers. Both drive the lab through `harness/`.
 
 // Cargo.toml lists these crates only to choose their features.
-use {object as _, proptest as _, swarmnet_model as _};
+use {object as _, proptest as _, swarmnet_manager as _, swarmnet_model as _};
 
 pub mod harness {
     pub mod clients;
